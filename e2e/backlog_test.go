@@ -86,7 +86,7 @@ func TestShareLag(t *testing.T) {
 	if len(got) != 1 || !errors.Is(err, kerr.GroupAuthorizationFailed) {
 		t.Errorf("with a forbidden group: %+v, %v", got, err)
 	}
-	forbidden := sharelag.Ask(ctx, reader, s.group, "warm-up").Groups["warm-up"]
+	forbidden := sharelag.TakeSnapshot(ctx, reader, s.group, "warm-up").Groups["warm-up"]
 	if forbidden.Described || forbidden.Config != nil || len(forbidden.Partitions) > 0 || !strings.Contains(forbidden.Problem, "Describe on the group") {
 		t.Errorf("the survey of a forbidden group: %+v", forbidden)
 	}

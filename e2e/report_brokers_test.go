@@ -41,13 +41,13 @@ func TestBrokersAlone(t *testing.T) {
 	member.Close()
 	produce(500)
 
-	var survey *sharelag.Survey
+	var survey *sharelag.Snapshot
 	await := func(lag int64, text string) {
 		t.Helper()
 		var r *findings.Report
 		defer func() { t.Logf("the last report: %+v", r) }()
 		testkit.Within(t, time.Minute, text, func() bool {
-			survey = sharelag.Ask(ctx, c.Client(), name)
+			survey = sharelag.TakeSnapshot(ctx, c.Client(), name)
 			r = findings.New(ledger.Options{}).Snapshot(ledger.ExternalFacts{Brokers: survey})
 			return len(r.Findings) == 1 && strings.Contains(r.Findings[0].Text, text) && r.Topics[0].Lag != nil && *r.Topics[0].Lag == lag
 		})

@@ -264,7 +264,7 @@ func TestDrainNeedsEvidenceFromTheConnection(t *testing.T) {
 			member.Write(pending)
 			stopping(t.Context(), s)
 			testkit.Eventually(t, "a long silence", func() bool {
-				return c.broker.health.Silence() > 2*s.cfg.DialTimeout
+				return c.broker.health.SuspectedFor() > 2*s.cfg.DialTimeout
 			})
 			if err := c.link.Err(); err != nil {
 				t.Error(err)

@@ -89,7 +89,7 @@ func (d *drainWatch) abortReason(c *conn) error {
 
 	earlier := max(0, c.link.BrokerIdleFor()-time.Since(wait.since))
 	overdue := earlier + watched - time.Duration(wait.maxWaitMs)*time.Millisecond
-	if overdue >= overdueLimit && c.broker.health.SilentFor(overdueLimit) {
+	if overdue >= overdueLimit && c.broker.health.IsUnresponsiveFor(overdueLimit) {
 		return fmt.Errorf("%w: a response on it is %v overdue, and the broker does not respond to probes",
 			errAbortedAtShutdown, overdue.Round(maxPollGap))
 	}

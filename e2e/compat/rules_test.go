@@ -33,7 +33,7 @@ func TestFirstReleaseOfEachRuleKey(t *testing.T) {
 	for r, number := range releasesWithRules {
 		t.Run(string(r), func(t *testing.T) {
 			old, dir := r.program(t), t.TempDir()
-			version := versions.Of(number)
+			version := versions.Parse(number)
 			for _, key := range rules.Keys() {
 				nested := strings.ReplaceAll(key.Path, ".", ": {") + ": x" + strings.Repeat("}", strings.Count(key.Path, "."))
 				file := write(t, filepath.Join(dir, "rules.yaml"), "rules: [{"+nested+"}]")

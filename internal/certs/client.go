@@ -32,7 +32,7 @@ type Client struct {
 	options         ClientOptions
 	onlyTLS13       bool
 	certificateHint string
-	store           store
+	store           reloadingStore
 }
 
 // NewClient reads the files. All of them must be valid. It returns joined *Error.
@@ -48,42 +48,60 @@ func newClient(o ClientOptions, extras Extras, reread RereadFunc, now func() tim
 		return nil, &Error{Key: "cert", Problem: "cert and key belong together", Hint: "set both or neither"}
 	}
 	if info, err := os.Stat(o.Principals); o.Principals != "" && (err != nil || !info.IsDir()) {
-		return nil, &Error{Key: "principals", Problem: o.Principals + " is not a directory", Hint: "it needs a directory for each principal, with tls.crt and tls.key"}
+		return nil, &Error{
+			Key:     "principals",
+			Problem: o.Principals + " is not a directory",
+			Hint:    "it needs a directory for each principal, with tls.crt and tls.key",
+		}
 	}
+
 	c := &Client{options: o, onlyTLS13: extras.OnlyTLS13, certificateHint: extras.CertificateHint}
-	c.store = store{build: build, tell: o.Tell, now: now, every: lookEvery,
-		files: sources{
-			cert: source{key: "cert", path: o.Cert, secrets: extras.Cert, reread: reread},
-			key:  source{key: "key", path: o.Key, secrets: extras.Key, reread: reread},
-			ca:   source{key: "ca", path: o.CA, secrets: extras.CA, reread: reread},
-		}}
-	if wrong := c.store.open(); wrong != nil {
-		return nil, errors.Join(wrong...)
+	c.store = reloadingStore{
+		build:         buildClientSnapshot,
+		onProblem:     o.Tell,
+		now:           now,
+		checkInterval: fileCheckInterval,
+		files: pemFiles{
+			cert: pemFile{settingKey: "cert", path: o.Cert, secrets: extras.Cert, reread: reread},
+			key:  pemFile{settingKey: "key", path: o.Key, secrets: extras.Key, reread: reread},
+			ca:   pemFile{settingKey: "ca", path: o.CA, secrets: extras.CA, reread: reread},
+		},
+	}
+
+	if errs := c.store.loadInitialFiles(); errs != nil {
+		return nil, errors.Join(errs...)
 	}
 	return c, nil
 }
 
-func build(files *sources, last snapshot, now time.Time) (next snapshot, wrong []error) {
+func buildClientSnapshot(files *pemFiles, last snapshot, now time.Time) (next snapshot, errs []error) {
 	next = last
 	// Java also takes a key store without a key, and then sends no certificate.
 	isKeyless := errors.Is(files.key.err, errNoKey) && files.key.secrets != Secrets{} && last.pair == nil
 	if files.cert.path != "" && !isKeyless {
-		if pairs, err := files.clientPairs(last.needed(now), now); err != nil {
-			wrong = append(wrong, err)
+		if pairs, err := files.loadClientKeyPairs(last.validityCheckTime(now), now); err != nil {
+			errs = append(errs, err)
 		} else {
 			byExpiry := func(a, b tls.Certificate) int { return a.Leaf.NotAfter.Compare(b.Leaf.NotAfter) }
 			next.pairs = pairs
 			next.pair = new(slices.MinFunc(pairs, byExpiry))
 		}
 	}
-	if trust, err := files.trust(); err != nil {
-		wrong = append(wrong, err)
+
+	if trust, err := files.loadTrustStore(); err != nil {
+		errs = append(errs, err)
 	} else {
 		next.trust = trust
 	}
-	next.config = &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: next.trust.authorities, DynamicRecordSizingDisabled: true}
+
+	next.config = &tls.Config{
+		MinVersion:                  tls.VersionTLS12,
+		RootCAs:                     next.trust.authorities,
+		DynamicRecordSizingDisabled: true,
+	}
+
 	next.config.Certificates = next.pairs // a handshake takes the first one whose CA the server names
-	return next, wrong
+	return next, errs
 }
 
 // Lends reports whether all clients of the proxy share one certificate.
@@ -95,14 +113,14 @@ func (c *Client) OnlyPrincipals() bool { return c.options.Cert == "" && c.option
 // Config returns the configuration for one connection, from the current files. host may be empty if a tls.Dialer sets
 // it; a certificate then needs alternative names.
 func (c *Client) Config(host string) *tls.Config {
-	config := c.store.newest().config.Clone()
+	config := c.store.refreshedSnapshot().config.Clone()
 	config.ServerName = cmp.Or(c.options.ServerName, host)
 	if c.onlyTLS13 {
 		config.MinVersion = tls.VersionTLS13
 	}
 	if c.options.CA != "" && config.ServerName != "" {
 		config.InsecureSkipVerify = true // VerifyConnection replaces the check
-		config.VerifyConnection = verifyServer(config.RootCAs, config.ServerName)
+		config.VerifyConnection = newServerVerifier(config.RootCAs, config.ServerName)
 	}
 	return config
 }
@@ -114,31 +132,46 @@ func (c *Client) ConfigFor(principal, host string) (*tls.Config, error) {
 	if c.options.Principals == "" {
 		return c.Config(host), nil
 	}
-	name, isUser := strings.CutPrefix(principal, user)
+
+	name, isUser := strings.CutPrefix(principal, userPrefix)
 	if !isUser || name == "" {
-		return nil, &Error{Key: "principals", Problem: "there is no certificate for " + cmp.Or(principal, "an unknown client")}
+		return nil, &Error{
+			Key:     "principals",
+			Problem: "there is no certificate for " + cmp.Or(principal, "an unknown client"),
+		}
 	}
-	dir := filepath.Join(c.options.Principals, fileName(name))
-	files := sources{cert: source{key: "principals", path: filepath.Join(dir, "tls.crt")}, key: source{key: "principals", path: filepath.Join(dir, "tls.key")}}
-	files.read()
+
+	dir := filepath.Join(c.options.Principals, escapePathElement(name))
+	files := pemFiles{
+		cert: pemFile{settingKey: "principals", path: filepath.Join(dir, "tls.crt")},
+		key:  pemFile{settingKey: "principals", path: filepath.Join(dir, "tls.key")},
+	}
+
+	files.readConsistently()
 	if errors.Is(files.cert.err, fs.ErrNotExist) {
-		return nil, &Error{Key: "principals", Problem: "there is no certificate for " + principal, Hint: "put tls.crt and tls.key into " + dir}
+		return nil, &Error{
+			Key:     "principals",
+			Problem: "there is no certificate for " + principal,
+			Hint:    "put tls.crt and tls.key into " + dir,
+		}
 	}
-	pair, err := files.pair(x509.ExtKeyUsageClientAuth, c.store.now())
+
+	pair, err := files.loadKeyPair(x509.ExtKeyUsageClientAuth, c.store.now())
 	if err != nil {
 		return nil, err
 	}
+
 	config := c.Config(host)
 	config.Certificates = []tls.Certificate{*pair}
 	return config, nil
 }
 
 // Status also checks the files.
-func (c *Client) Status() Status { return c.store.status() }
+func (c *Client) Status() Status { return c.store.refreshedStatus() }
 
-// fileName encodes a name as a single path element, so that names like "../x" or Kubernetes' "..data" cannot lead
-// elsewhere.
-func fileName(name string) string {
+// escapePathElement encodes a name as a single path element, so that names like "../x" or Kubernetes' "..data" cannot
+// lead elsewhere.
+func escapePathElement(name string) string {
 	encoded := strings.ReplaceAll(url.QueryEscape(name), "+", "%20")
 	if strings.HasPrefix(encoded, ".") {
 		return "%2E" + encoded[1:]

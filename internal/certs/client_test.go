@@ -17,7 +17,13 @@ func broker(t *testing.T, ca *certgen.CA, names ...string) *tls.Config {
 	t.Helper()
 	dir := t.TempDir()
 	writePair(t, dir, ca.Server(names))
-	s, err := NewServer(ServerOptions{Cert: dir + "/tls.crt", Key: dir + "/tls.key", ClientAuth: Want, ClientCA: write(t, dir+"/ca.crt", ca.Cert)})
+
+	s, err := NewServer(ServerOptions{
+		Cert:       dir + "/tls.crt",
+		Key:        dir + "/tls.key",
+		ClientAuth: Want,
+		ClientCA:   write(t, dir+"/ca.crt", ca.Cert),
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -34,28 +40,36 @@ func who(state tls.ConnectionState) string {
 func TestClientUsesNewFiles(t *testing.T) {
 	ca, next, dir, clock, heard := certgen.NewCA("ca"), certgen.NewCA("next"), t.TempDir(), newClock(), &heard{}
 	writePair(t, dir, ca.Client("first"))
-	c, err := newClient(ClientOptions{CA: write(t, dir+"/ca.crt", ca.Cert), Cert: dir + "/tls.crt", Key: dir + "/tls.key", Tell: heard.tell}, Extras{}, nil, clock.now)
+	c, err := newClient(ClientOptions{
+		CA:   write(t, dir+"/ca.crt", ca.Cert),
+		Cert: dir + "/tls.crt",
+		Key:  dir + "/tls.key",
+		Tell: heard.tell,
+	}, Extras{}, nil, clock.now)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	check := func(ca *certgen.CA, want string) {
 		t.Helper()
 		if state, err, _ := handshake(t, broker(t, ca, "b1"), c.Config("b1")); err != nil || who(state) != want {
 			t.Errorf("client certificate: got %s, %v, want %s", who(state), err, want)
 		}
 	}
+
 	check(ca, "first")
 	writePair(t, dir, ca.Client("second"))
-	clock.add(lookEvery)
+	clock.add(fileCheckInterval)
 	check(ca, "second")
 	writePair(t, dir, ca.Server([]string{"third"}))
-	clock.add(lookEvery)
+	clock.add(fileCheckInterval)
 	check(ca, "second")
 	heard.take(t, "/tls.crt is not for clients (ask for the usage \"client auth\"); the previous files stay in use")
 	writePair(t, dir, next.Client("fourth"))
 	write(t, dir+"/ca.crt", next.Cert)
-	clock.add(lookEvery)
+	clock.add(fileCheckInterval)
 	check(next, "fourth")
+
 	if _, err, _ := handshake(t, broker(t, ca, "b1"), c.Config("b1")); err == nil {
 		t.Error("a CA that is no longer there is trusted")
 	}
@@ -82,7 +96,8 @@ func TestClientVerifiesTheServer(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err, _ := handshake(t, c.broker, client.Config(c.host)); (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
+		if _, err, _ := handshake(t, c.broker, client.Config(c.host)); (err == nil) != (c.want == "") ||
+			err != nil && !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%+v, %q: got %v, want %q", c.options, c.host, err, c.want)
 		}
 	}
@@ -91,7 +106,13 @@ func TestClientVerifiesTheServer(t *testing.T) {
 func TestEachPrincipalHasACertificate(t *testing.T) {
 	ca, dir := certgen.NewCA("ca"), t.TempDir()
 	writePair(t, dir, ca.Client("proxy"))
-	o := ClientOptions{CA: write(t, dir+"/ca.crt", ca.Cert), Cert: dir + "/tls.crt", Key: dir + "/tls.key", Principals: dir + "/principals"}
+	o := ClientOptions{
+		CA:         write(t, dir+"/ca.crt", ca.Cert),
+		Cert:       dir + "/tls.crt",
+		Key:        dir + "/tls.key",
+		Principals: dir + "/principals",
+	}
+
 	for name, pair := range map[string]certgen.Pair{
 		"alice": ca.Client("alice"), "CN%3Dbob%2CO%3DA%20%2F%20B": ca.Client("bob"), "%2E.": ca.Client("dots"),
 		"carol": ca.Client("carol", certgen.Valid(time.Now().Add(-2*time.Hour), time.Now().Add(-time.Hour))),
@@ -101,15 +122,22 @@ func TestEachPrincipalHasACertificate(t *testing.T) {
 		}
 		writePair(t, filepath.Join(o.Principals, name), pair)
 	}
+
 	c, err := NewClient(o)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for principal, want := range map[string]string{
-		"User:alice": "alice", "User:CN=bob,O=A / B": "bob",
-		"User:..": "dots", "User:../principals/alice": "there is no certificate for User:../principals/alice (put ",
-		"User:mallory": "principals: there is no certificate for User:mallory (put tls.crt and tls.key into " + o.Principals + "/mallory)",
-		"User:carol":   "/carol/tls.crt expired on ", "User:": "there is no certificate for User:", "": "there is no certificate for an unknown client",
+		"User:alice":               "alice",
+		"User:CN=bob,O=A / B":      "bob",
+		"User:..":                  "dots",
+		"User:../principals/alice": "there is no certificate for User:../principals/alice (put ",
+		"User:mallory": "principals: there is no certificate for User:mallory (put tls.crt and tls.key into " +
+			o.Principals + "/mallory)",
+		"User:carol": "/carol/tls.crt expired on ",
+		"User:":      "there is no certificate for User:",
+		"":           "there is no certificate for an unknown client",
 	} {
 		config, err := c.ConfigFor(principal, "b1")
 		if err != nil {
@@ -122,6 +150,7 @@ func TestEachPrincipalHasACertificate(t *testing.T) {
 			t.Errorf("certificate for %s: got %s, %v, want %s", principal, who(state), err, want)
 		}
 	}
+
 	writePair(t, o.Principals+"/alice", ca.Client("alice 2"))
 	config, err := c.ConfigFor("User:alice", "b1")
 	if err != nil {
@@ -138,14 +167,16 @@ func TestEachPrincipalHasACertificate(t *testing.T) {
 func TestMissing(t *testing.T) {
 	ca := certgen.NewCA("ca")
 	wildcard := ca.Server([]string{"*.kafka.example", "::1"}).Leaf
-	if got := Missing(wildcard, []string{"bootstrap.kafka.example", "broker-1.kafka.example", "::1"}); got != nil {
+	if got := UncoveredNames(wildcard,
+		[]string{"bootstrap.kafka.example", "broker-1.kafka.example", "::1"}); got != nil {
 		t.Errorf("uncovered names: got %q, want none", got)
 	}
-	if got := Missing(wildcard, []string{"kafka.example", "a.b.kafka.example", "127.0.0.1"}); len(got) != 3 {
+	if got := UncoveredNames(wildcard, []string{"kafka.example", "a.b.kafka.example", "127.0.0.1"}); len(got) != 3 {
 		t.Errorf("uncovered names: got %q, want all 3", got)
 	}
+
 	onlyCommonName := ca.Server([]string{"a"}, func(t *x509.Certificate) { t.DNSNames = nil }).Leaf
-	if got := Missing(onlyCommonName, []string{"a"}); len(got) != 1 {
+	if got := UncoveredNames(onlyCommonName, []string{"a"}); len(got) != 1 {
 		t.Errorf("uncovered names with only a common name: got %q, want 1", got)
 	}
 }
@@ -169,12 +200,18 @@ func TestStartWithExpiredCertificate(t *testing.T) {
 	dir, ca := t.TempDir(), certgen.NewCA("ca")
 	old := time.Now().Add(-48 * time.Hour)
 	writePair(t, dir, ca.Client("alice", certgen.Valid(old, old.Add(time.Hour))))
+
 	var told []error
-	options := ClientOptions{Cert: filepath.Join(dir, "tls.crt"), Key: filepath.Join(dir, "tls.key"), Tell: func(err error) { told = append(told, err) }}
+	options := ClientOptions{
+		Cert: filepath.Join(dir, "tls.crt"),
+		Key:  filepath.Join(dir, "tls.key"),
+		Tell: func(err error) { told = append(told, err) },
+	}
 	if _, err := NewClient(options); err != nil || len(told) != 1 || !strings.Contains(told[0].Error(), "expired on") {
 		t.Errorf("NewClient: got the error %v and the warnings %v, want only one warning about the expiry", err, told)
 	}
-	if _, err := NewServer(ServerOptions{Cert: options.Cert, Key: options.Key}); err == nil || !strings.Contains(err.Error(), "is not for servers") {
+	if _, err := NewServer(ServerOptions{Cert: options.Cert, Key: options.Key}); err == nil ||
+		!strings.Contains(err.Error(), "is not for servers") {
 		t.Errorf("NewServer with a client certificate: got %v, want \"is not for servers\"", err)
 	}
 }

@@ -13,7 +13,8 @@ func ConversionToPEM(store, pemFile string) string {
 	quoted := "'" + strings.ReplaceAll(store, "'", `'\''`) + "'"
 	switch {
 	case isJKS(data):
-		return "keytool -importkeystore -srckeystore " + quoted + " -destkeystore converted.p12 -deststoretype PKCS12 && " +
+		return "keytool -importkeystore -srckeystore " + quoted +
+			" -destkeystore converted.p12 -deststoretype PKCS12 && " +
 			"openssl pkcs12 -nodes -in converted.p12 -out " + pemFile
 	case isPKCS12(data):
 		return "openssl pkcs12 -nodes -in " + quoted + " -out " + pemFile

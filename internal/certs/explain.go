@@ -30,7 +30,7 @@ func Explain(err error) string {
 	case errors.As(err, &name):
 		return "its certificate is not for " + name.Host + " (" + strings.TrimPrefix(name.Error(), "x509: ") + ")"
 	case errors.As(err, &unknown):
-		return "its certificate is signed by a CA that is not trusted here" + issuer(err)
+		return "its certificate is signed by a CA that is not trusted here" + describeUntrustedIssuer(err)
 	case errors.As(err, &invalid) && invalid.Reason == x509.Expired:
 		return "its certificate is not valid now: " + invalid.Detail
 	case errors.As(err, &invalid) && invalid.Reason == x509.IncompatibleUsage:
@@ -40,10 +40,11 @@ func Explain(err error) string {
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		return "it does not answer the handshake (maybe this port does not use TLS)"
 	}
-	return alert(err)
+
+	return explainTLSAlert(err)
 }
 
-func issuer(err error) string {
+func describeUntrustedIssuer(err error) string {
 	var verification *tls.CertificateVerificationError
 	if errors.As(err, &verification) && len(verification.UnverifiedCertificates) > 0 {
 		return ": its issuer is " + verification.UnverifiedCertificates[0].Issuer.String()
@@ -51,17 +52,19 @@ func issuer(err error) string {
 	return ""
 }
 
-// alert matches error texts, because crypto/tls has no types for the alerts of the other side.
-func alert(err error) string {
+// explainTLSAlert matches error texts, because crypto/tls has no types for the alerts of the other side.
+func explainTLSAlert(err error) string {
 	text := err.Error()
 	for words, meaning := range map[string]string{
-		"tls: client didn't provide a certificate":          "it sent no certificate, and one is required (it has none, or none that a CA in client_ca has signed)",
-		"remote error: tls: certificate required":           "it requires a client certificate (set cert and key)",
-		"remote error: tls: bad certificate":                refused,
-		"remote error: tls: unknown certificate":            refused, // also matches "unknown certificate authority"
-		"remote error: tls: expired certificate":            refused,
-		"remote error: tls: unsupported certificate":        refused,
-		"local error: tls: bad record MAC":                  refused, // OpenSSL does not encrypt this alert as Go expects
+		"tls: client didn't provide a certificate": "it sent no certificate, and one is required (it has none, or none that a CA in client_ca has signed)",
+		"remote error: tls: certificate required":  "it requires a client certificate (set cert and key)",
+		"remote error: tls: bad certificate":       certificateRefusedText,
+		// also matches "unknown certificate authority"
+		"remote error: tls: unknown certificate":     certificateRefusedText,
+		"remote error: tls: expired certificate":     certificateRefusedText,
+		"remote error: tls: unsupported certificate": certificateRefusedText,
+		// OpenSSL does not encrypt this alert as Go expects
+		"local error: tls: bad record MAC":                  certificateRefusedText,
 		"remote error: tls: protocol version not supported": "it supports neither TLS 1.2 nor TLS 1.3",
 		"tls: client offered only unsupported versions":     "it supports neither TLS 1.2 nor TLS 1.3",
 	} {
@@ -69,10 +72,11 @@ func alert(err error) string {
 			return meaning
 		}
 	}
+
 	return text
 }
 
-const refused = "it refuses our certificate (check its name, its dates and its CA)"
+const certificateRefusedText = "it refuses our certificate (check its name, its dates and its CA)"
 
 // ServerNameHint is the remedy for brokers whose certificates lack their host names.
 const ServerNameHint = "write kafka_client: {tls: {server_name: NAME}} in the YAML configuration, " +
@@ -94,8 +98,8 @@ func ExplainUpstream(client *Client, err error) string {
 		"set upstream.tls.principals, or upstream.tls.cert and key, whose identity all clients then get") + ")"
 }
 
-// ExplainLateAlert explains a TLS alert that came after the handshake. In TLS 1.3, a broker checks the proxy's certificate only
-// then.
+// ExplainLateAlert explains a TLS alert that came after the handshake. In TLS 1.3, a broker checks the proxy's
+// certificate only then.
 func ExplainLateAlert(client *Client, err error) error {
 	var alert *net.OpError
 	if errors.As(err, &alert) && alert.Op == "remote error" {

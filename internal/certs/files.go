@@ -9,25 +9,25 @@ import (
 	"github.com/ackproxy/ackproxy/internal/util/files"
 )
 
-// source is a file that a setting names.
-type source struct {
-	key, path string // path is empty if there is no file
-	secrets   Secrets
-	reread    RereadFunc // needed if secrets has an Origin
-	data      []byte
-	err       error // why the file cannot be read
+// pemFile is a file that a setting names.
+type pemFile struct {
+	settingKey, path string // path is empty if there is no file
+	secrets          Secrets
+	reread           RereadFunc // needed if secrets has an Origin
+	data             []byte
+	err              error // why the file cannot be read
 }
 
-// sources are the files of one side of the proxy.
-type sources struct{ cert, key, ca, crl source }
+// pemFiles are the files of one side of the proxy.
+type pemFiles struct{ cert, key, ca, crl pemFile }
 
-func (s *sources) all() [4]*source { return [...]*source{&s.cert, &s.key, &s.ca, &s.crl} }
+func (f *pemFiles) allFiles() [4]*pemFile { return [...]*pemFile{&f.cert, &f.key, &f.ca, &f.crl} }
 
-// stamp identifies a version of the files, and of the properties file of each.
-type stamp [8]fs.FileInfo
+// fileVersions identifies a version of the files, and of the properties file of each.
+type fileVersions [8]fs.FileInfo
 
-func (s *sources) stamp() (now stamp) {
-	for i, file := range s.all() {
+func (f *pemFiles) statFiles() (now fileVersions) {
+	for i, file := range f.allFiles() {
 		if file.path != "" {
 			now[2*i], _ = os.Stat(file.path) // readConsistently reports the error
 		}
@@ -38,37 +38,39 @@ func (s *sources) stamp() (now stamp) {
 	return now
 }
 
-func (s stamp) equal(other stamp) bool {
-	for i, a := range s {
+func (v fileVersions) equal(other fileVersions) bool {
+	for i, a := range v {
 		b := other[i]
-		if (a == nil) != (b == nil) || a != nil && !(os.SameFile(a, b) && a.ModTime().Equal(b.ModTime()) && a.Size() == b.Size()) {
+		if (a == nil) != (b == nil) ||
+			(a != nil && !(os.SameFile(a, b) && a.ModTime().Equal(b.ModTime()) && a.Size() == b.Size())) {
 			return false
 		}
 	}
 	return true
 }
 
-// read reads all files in the same version. Kubernetes replaces all files of a Secret at once, by moving the link
-// ..data, so a key could be newer than the certificate that was read before it. If a file changes meanwhile, all are
-// read again. If that never ends, it returns an empty stamp, so that the files are checked again soon.
-func (s *sources) read() stamp {
+// readConsistently reads all files in the same version. Kubernetes replaces all files of a Secret at once, by moving
+// the link ..data, so a key could be newer than the certificate that was read before it. If a file changes meanwhile,
+// all are read again. If that never ends, it returns an empty stamp, so that the files are checked again soon.
+func (f *pemFiles) readConsistently() fileVersions {
 	for range 3 {
-		before := s.stamp()
-		for _, file := range s.all() {
+		before := f.statFiles()
+		for _, file := range f.allFiles() {
 			if file.path != "" {
-				file.data, file.err = file.readPEM(file == &s.ca)
+				file.data, file.err = file.readPEM(file == &f.ca)
 			}
 		}
-		if before.equal(s.stamp()) {
+		if before.equal(f.statFiles()) {
 			return before
 		}
 	}
-	return stamp{}
+
+	return fileVersions{}
 }
 
-func (f *source) readPEM(isTrustStore bool) (data []byte, err error) {
+func (f *pemFile) readPEM(isTrustStore bool) (data []byte, err error) {
 	if f.secrets.Origin.Path != "" {
-		path, secrets, err := f.reread(f.secrets.Origin, f.key)
+		path, secrets, err := f.reread(f.secrets.Origin, f.settingKey)
 		if err != nil {
 			return nil, err
 		}

@@ -13,12 +13,15 @@ func TestFilesAreConsistent(t *testing.T) {
 	dir := t.TempDir()
 	publish := func(generation int) error {
 		name := strconv.Itoa(generation)
-		return errors.Join(os.Mkdir(dir+"/"+name, 0o700), os.WriteFile(dir+"/"+name+"/cert", []byte(name), 0o600), os.WriteFile(dir+"/"+name+"/key", []byte(name), 0o600),
+		return errors.Join(os.Mkdir(dir+"/"+name, 0o700), os.WriteFile(dir+"/"+name+"/cert", []byte(name), 0o600),
+			os.WriteFile(dir+"/"+name+"/key", []byte(name), 0o600),
 			os.Symlink(name, dir+"/new"), os.Rename(dir+"/new", dir+"/data"))
 	}
+
 	if err := publish(0); err != nil {
 		t.Fatal(err)
 	}
+
 	published := make(chan error)
 	go func() {
 		var err error
@@ -27,17 +30,20 @@ func TestFilesAreConsistent(t *testing.T) {
 		}
 		published <- err
 	}()
-	s := sources{cert: source{path: dir + "/data/cert"}, key: source{path: dir + "/data/key"}}
+
+	s := pemFiles{cert: pemFile{path: dir + "/data/cert"}, key: pemFile{path: dir + "/data/key"}}
 	for whole, torn := 0, 0; ; {
 		select {
 		case err := <-published:
 			if err != nil || whole == 0 || torn > 0 {
-				t.Errorf("got the error %v, %d consistent reads and %d torn ones, want only consistent reads", err, whole, torn)
+				t.Errorf("got the error %v, %d consistent reads and %d torn ones, want only consistent reads",
+					err, whole, torn)
 			}
 			return
 		default:
 		}
-		if s.read() == (stamp{}) {
+
+		if s.readConsistently() == (fileVersions{}) {
 			continue // reported as inconsistent
 		}
 		if s.cert.err == nil && s.key.err == nil && bytes.Equal(s.cert.data, s.key.data) {

@@ -23,6 +23,7 @@ func newClock() *clock {
 	c.set(time.Now())
 	return c
 }
+
 func (c *clock) now() time.Time      { return *c.at.Load() }
 func (c *clock) set(t time.Time)     { c.at.Store(&t) }
 func (c *clock) add(d time.Duration) { c.set(c.now().Add(d)) }
@@ -63,6 +64,7 @@ func handshake(t *testing.T, server, client *tls.Config) (seen tls.ConnectionSta
 		t.Fatal(err)
 	}
 	defer l.Close()
+
 	done := make(chan error, 1)
 	go func() {
 		conn, err := l.Accept()
@@ -71,6 +73,7 @@ func handshake(t *testing.T, server, client *tls.Config) (seen tls.ConnectionSta
 			return
 		}
 		defer conn.Close()
+
 		end := tls.Server(conn, server)
 		if err = end.Handshake(); err == nil {
 			seen = end.ConnectionState()
@@ -78,10 +81,12 @@ func handshake(t *testing.T, server, client *tls.Config) (seen tls.ConnectionSta
 		}
 		done <- err
 	}()
+
 	conn, err := net.Dial("tcp", l.Addr().String())
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	_, clientErr = io.ReadFull(tls.Client(conn, client), make([]byte, 1))
 	conn.Close() // otherwise the server could wait for the client forever
 	serverErr = <-done
@@ -112,7 +117,8 @@ func client(ca *certgen.CA, name string, pairs ...certgen.Pair) *tls.Config {
 		if err != nil {
 			panic(err)
 		}
-		config.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &cert, nil } // ignore which authorities the server accepts
+		// ignore which authorities the server accepts
+		config.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &cert, nil }
 	}
 	return config
 }

@@ -37,43 +37,47 @@ type Origin struct {
 // RereadFunc returns what a properties file now says about one of its stores: "ca", "cert" or "key".
 type RereadFunc func(origin Origin, store string) (path string, secrets Secrets, err error)
 
-// Extras has the TLS settings that only a properties file can give. ClientOptions cannot hold them, because it is a public type.
+// Extras has the TLS settings that only a properties file can give. ClientOptions cannot hold them, because it is a
+// public type.
 type Extras struct {
 	CA, Cert, Key Secrets
 	OnlyTLS13     bool
 
-	// CertificateHint says how to give a client without a certificate one, if a better advice than the general one is known.
+	// CertificateHint says how to give a client without a certificate one, if a better advice than the general one is
+	// known.
 	CertificateHint string
 }
 
-// nextKey ends the PEM text of each key in a store, with its certificates.
-const nextKey = "# end of a key store's entry\n"
+// keyEntrySeparator ends the PEM text of each key in a store, with its certificates.
+const keyEntrySeparator = "# end of a key store's entry\n"
 
 var (
 	magicJKS   = []byte{0xfe, 0xed, 0xfe, 0xed}
 	magicJCEKS = []byte{0xce, 0xce, 0xce, 0xce}
 
-	errNoKey         = errors.New("the store has no private key")
-	errNeedsPKCS12   = errors.New("convert the store with keytool -importkeystore -srckeystore OLD -destkeystore NEW.p12 -deststoretype PKCS12")
+	errNoKey       = errors.New("the store has no private key")
+	errNeedsPKCS12 = errors.New(
+		"convert the store with keytool -importkeystore -srckeystore OLD -destkeystore NEW.p12 -deststoretype PKCS12")
 	errStorePassword = errors.New("the store's password is wrong or missing")
 	errKeyPassword   = errors.New("the key's password is wrong")
 )
 
-// toPEM converts a JKS or PKCS #12 store to PEM, and decrypts a private key. The content decides the format, since Java also opens
-// either kind of store under either type name.
+// toPEM converts a JKS or PKCS #12 store to PEM, and decrypts a private key. The content decides the format, since Java
+// also opens either kind of store under either type name.
 func (s Secrets) toPEM(data []byte, isTrustStore bool) ([]byte, error) {
 	switch {
 	case isJKS(data):
-		return s.fromJKS(data, isTrustStore)
+		return s.convertJKSToPEM(data, isTrustStore)
 	case isPKCS12(data):
-		return s.fromPKCS12(data, isTrustStore)
+		return s.convertPKCS12ToPEM(data, isTrustStore)
 	case s.KeyPassword != "":
 		return s.decryptPEM(normalizePEM(data))
 	}
 	return normalizePEM(data), nil
 }
 
-// isPKCS12 reports whether data is an ASN.1 sequence that begins with the version 3. Certificates and CRLs begin with another sequence.
+// isPKCS12 reports whether data is an ASN.1 sequence that begins with the version 3. Certificates and CRLs begin with
+// another sequence.
 func isPKCS12(data []byte) bool {
 	const sequence, longLength = 0x30, 0x80
 	hasLongLength := len(data) >= 10 && longLength <= data[1] && data[1] <= longLength+4
@@ -88,8 +92,8 @@ func isJKS(data []byte) bool {
 	return bytes.HasPrefix(data, magicJKS) || bytes.HasPrefix(data, magicJCEKS)
 }
 
-// javaCharacters returns a text in UTF-16, big-endian.
-func javaCharacters(text string) (encoded []byte) {
+// encodeUTF16BE returns a text in UTF-16, big-endian.
+func encodeUTF16BE(text string) (encoded []byte) {
 	for _, unit := range utf16.Encode([]rune(text)) {
 		encoded = binary.BigEndian.AppendUint16(encoded, unit)
 	}
@@ -98,11 +102,11 @@ func javaCharacters(text string) (encoded []byte) {
 
 // jksDigest returns the checksum with which a store ends.
 func jksDigest(content []byte, password string) []byte {
-	digest := sha1.Sum(slices.Concat(javaCharacters(password), []byte("Mighty Aphrodite"), content))
+	digest := sha1.Sum(slices.Concat(encodeUTF16BE(password), []byte("Mighty Aphrodite"), content))
 	return digest[:]
 }
 
-func (s Secrets) fromJKS(data []byte, isTrustStore bool) (text []byte, err error) {
+func (s Secrets) convertJKSToPEM(data []byte, isTrustStore bool) (text []byte, err error) {
 	// The library knows neither JCEKS nor passwords beyond Latin-1, so the digest is verified here.
 	reader := bytes.NewReader(slices.Concat(magicJKS, data[len(magicJKS):]))
 	store := keystore.New(keystore.WithOrderedAliases(), keystore.WithCaseExactAliases())
@@ -117,13 +121,15 @@ func (s Secrets) fromJKS(data []byte, isTrustStore bool) (text []byte, err error
 		return nil, errStorePassword
 	}
 	if isTrustStore {
-		return trustedInJKS(store), nil
+		return trustedCertsFromJKS(store), nil
 	}
 
 	password, err := charmap.ISO8859_1.NewEncoder().Bytes([]byte(cmp.Or(s.KeyPassword, s.StorePassword)))
 	if err != nil || bytes.HasPrefix(data, magicJCEKS) {
-		return nil, fmt.Errorf("keys in JCEKS, or with a password beyond Latin-1, are not supported; %w", errNeedsPKCS12)
+		return nil, fmt.Errorf("keys in JCEKS, or with a password beyond Latin-1, are not supported; %w",
+			errNeedsPKCS12)
 	}
+
 	for _, alias := range slices.DeleteFunc(store.Aliases(), store.IsTrustedCertificateEntry) {
 		entry, err := store.GetPrivateKeyEntry(alias, password)
 		if err != nil {
@@ -131,30 +137,32 @@ func (s Secrets) fromJKS(data []byte, isTrustStore bool) (text []byte, err error
 		}
 		text = append(text, pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: entry.PrivateKey})...)
 		for _, cert := range entry.CertificateChain {
-			text = appendCertificate(text, cert.Content)
+			text = appendCertificatePEM(text, cert.Content)
 		}
-		text = append(text, nextKey...)
+		text = append(text, keyEntrySeparator...)
 	}
+
 	if text == nil {
 		return nil, errNoKey
 	}
 	return text, nil
 }
 
-// trustedInJKS returns what Java trusts in a store: the trusted certificates, and the first certificate of each private key.
-func trustedInJKS(store keystore.KeyStore) (text []byte) {
+// trustedCertsFromJKS returns what Java trusts in a store: the trusted certificates, and the first certificate of each
+// private key.
+func trustedCertsFromJKS(store keystore.KeyStore) (text []byte) {
 	for _, alias := range store.Aliases() {
 		if entry, err := store.GetTrustedCertificateEntry(alias); err == nil {
-			text = appendCertificate(text, entry.Certificate.Content)
+			text = appendCertificatePEM(text, entry.Certificate.Content)
 		}
 		if chain, _ := store.GetPrivateKeyEntryCertificateChain(alias); len(chain) > 0 {
-			text = appendCertificate(text, chain[0].Content)
+			text = appendCertificatePEM(text, chain[0].Content)
 		}
 	}
 	return text
 }
 
-func (s Secrets) fromPKCS12(data []byte, isTrustStore bool) (text []byte, err error) {
+func (s Secrets) convertPKCS12ToPEM(data []byte, isTrustStore bool) (text []byte, err error) {
 	keys, all, err := s.readPKCS12(data, isTrustStore)
 	switch {
 	case errors.Is(err, errStorePassword), errors.Is(err, errKeyPassword):
@@ -163,7 +171,7 @@ func (s Secrets) fromPKCS12(data []byte, isTrustStore bool) (text []byte, err er
 		return nil, fmt.Errorf("%w; %w", err, errNeedsPKCS12)
 	case isTrustStore:
 		for _, cert := range all {
-			text = appendCertificate(text, cert.Raw)
+			text = appendCertificatePEM(text, cert.Raw)
 		}
 		return text, nil
 	case keys == nil:
@@ -171,46 +179,51 @@ func (s Secrets) fromPKCS12(data []byte, isTrustStore bool) (text []byte, err er
 	}
 
 	for _, key := range keys {
-		block, err := keyBlock(key)
+		block, err := privateKeyPEMBlock(key)
 		if err != nil {
 			return nil, err
 		}
 		text = append(text, pem.EncodeToMemory(block)...)
-		for _, cert := range chainOf(key, all) {
-			text = appendCertificate(text, cert.Raw)
+		for _, cert := range certificateChainForKey(key, all) {
+			text = appendCertificatePEM(text, cert.Raw)
 		}
-		text = append(text, nextKey...)
+		text = append(text, keyEntrySeparator...)
 	}
+
 	return text, nil
 }
 
-// chainOf returns the certificate of a key, followed by its issuers. A store has them in any order, and among trusted certificates.
-func chainOf(key any, all []*x509.Certificate) (chain []*x509.Certificate) {
+// certificateChainForKey returns the certificate of a key, followed by its issuers. A store has them in any order, and
+// among trusted certificates.
+func certificateChainForKey(key any, all []*x509.Certificate) (chain []*x509.Certificate) {
 	signer, isSigner := key.(crypto.Signer)
 	next := slices.IndexFunc(all, func(cert *x509.Certificate) bool {
 		public, canCompare := cert.PublicKey.(interface{ Equal(crypto.PublicKey) bool })
 		return isSigner && canCompare && public.Equal(signer.Public())
 	})
+
 	for next >= 0 && !slices.ContainsFunc(chain, all[next].Equal) {
 		issued := all[next]
 		chain = append(chain, issued)
-		next = slices.IndexFunc(all, func(cert *x509.Certificate) bool { return issued.CheckSignatureFrom(cert) == nil })
+		next = slices.IndexFunc(all, func(cert *x509.Certificate) bool {
+			return issued.CheckSignatureFrom(cert) == nil
+		})
 	}
 	return chain
 }
 
-func appendCertificate(text, der []byte) []byte {
+func appendCertificatePEM(text, der []byte) []byte {
 	return append(text, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})...)
 }
 
-func keyBlock(key any) (*pem.Block, error) {
+func privateKeyPEMBlock(key any) (*pem.Block, error) {
 	der, err := x509.MarshalPKCS8PrivateKey(key)
 	return &pem.Block{Type: "PRIVATE KEY", Bytes: der}, err
 }
 
 func (s Secrets) decryptPEM(data []byte) (text []byte, err error) {
 	for block, rest := pem.Decode(data); block != nil; block, rest = pem.Decode(rest) {
-		plain, err := decryptBlock(block, []byte(s.KeyPassword))
+		plain, err := decryptKeyBlock(block, []byte(s.KeyPassword))
 		if err != nil {
 			return nil, fmt.Errorf("%w, or its cipher is not supported; for a PBES1 key, write a PKCS #12 store with "+
 				"openssl pkcs12 -export -inkey KEY.pem -in CERT.pem -out client.p12, and name it in ssl.keystore.location, "+
@@ -221,18 +234,19 @@ func (s Secrets) decryptPEM(data []byte) (text []byte, err error) {
 	return text, nil
 }
 
-func decryptBlock(block *pem.Block, password []byte) (*pem.Block, error) {
+func decryptKeyBlock(block *pem.Block, password []byte) (*pem.Block, error) {
 	switch {
 	case block.Type == "ENCRYPTED PRIVATE KEY":
 		key, err := pkcs8.ParsePKCS8PrivateKey(block.Bytes, password)
 		if err != nil {
 			return nil, err
 		}
-		return keyBlock(key)
+		return privateKeyPEMBlock(key)
 	case block.Headers["DEK-Info"] != "":
 		//lint:ignore SA1019 OpenSSL 1 writes such keys, and librdkafka reads them
 		der, err := x509.DecryptPEMBlock(block, password)
 		return &pem.Block{Type: block.Type, Bytes: der}, err
 	}
+
 	return block, nil
 }

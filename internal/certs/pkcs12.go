@@ -55,25 +55,27 @@ func (s Secrets) readPKCS12(data []byte, isTrustStore bool) (keys []any, all []*
 	if _, unsupported := errors.AsType[pkcs12.NotImplementedError](err); unsupported { // the MAC may be unverified
 		return nil, nil, err
 	}
-	return s.decryptParts(data, isTrustStore)
+	return s.decryptPKCS12Parts(data, isTrustStore)
 }
 
-func (s Secrets) decryptParts(data []byte, isTrustStore bool) (keys []any, all []*x509.Certificate, err error) {
+func (s Secrets) decryptPKCS12Parts(data []byte, isTrustStore bool) (keys []any, all []*x509.Certificate, err error) {
 	parts, err := splitPKCS12(data)
 	if err != nil {
 		return nil, nil, fmt.Errorf("the PKCS #12 store is damaged, or not in DER: %w", err)
 	}
-	filler, err := fillerParts()
+
+	filler, err := placeholderStoreParts()
 	if err != nil {
 		return nil, nil, err
 	}
 
 	safes := parts.encryptedSafes
 	if parts.certBags != nil {
-		safes = append(safes, plainContent(parts.certBags))
+		safes = append(safes, wrapAsDataContent(parts.certBags))
 	}
+
 	for _, safe := range safes {
-		store := joinPKCS12(s.StorePassword, safe, plainContent(filler.keyBags))
+		store := joinPKCS12(s.StorePassword, safe, wrapAsDataContent(filler.keyBags))
 		_, first, others, err := pkcs12.DecodeChain(store, s.StorePassword)
 		if errors.Is(err, pkcs12.ErrDecryption) || (err != nil && s.StorePassword == "") {
 			err = errStorePassword
@@ -83,13 +85,14 @@ func (s Secrets) decryptParts(data []byte, isTrustStore bool) (keys []any, all [
 		}
 		all = append(append(all, first), others...)
 	}
+
 	if isTrustStore {
 		return nil, all, nil
 	}
 
 	password := cmp.Or(s.KeyPassword, s.StorePassword)
 	for _, bag := range parts.keyBags {
-		store := joinPKCS12(password, plainContent([]typedValue{bag}), plainContent(filler.certBags))
+		store := joinPKCS12(password, wrapAsDataContent([]typedValue{bag}), wrapAsDataContent(filler.certBags))
 		key, _, _, err := pkcs12.DecodeChain(store, password)
 		if err != nil {
 			return nil, nil, fmt.Errorf("%w, or its type is not supported", errKeyPassword)
@@ -107,7 +110,8 @@ func splitPKCS12(data []byte) (parts storeParts, err error) {
 	if _, err := asn1.Unmarshal(data, &store); err != nil {
 		return parts, err
 	}
-	safes, err := store.Content.elements()
+
+	safes, err := store.Content.unwrapDataContent()
 	if err != nil {
 		return parts, err
 	}
@@ -117,10 +121,12 @@ func splitPKCS12(data []byte) (parts storeParts, err error) {
 			parts.encryptedSafes = append(parts.encryptedSafes, safe)
 			continue
 		}
-		bags, err := safe.elements()
+
+		bags, err := safe.unwrapDataContent()
 		if err != nil {
 			return parts, err
 		}
+
 		for _, bag := range bags {
 			switch {
 			case bag.Type.Equal(oidCertBag):
@@ -130,11 +136,12 @@ func splitPKCS12(data []byte) (parts storeParts, err error) {
 			}
 		}
 	}
+
 	return parts, nil
 }
 
-// elements is the reverse of plainContent.
-func (v typedValue) elements() (all []typedValue, err error) {
+// unwrapDataContent is the reverse of wrapAsDataContent.
+func (v typedValue) unwrapDataContent() (all []typedValue, err error) {
 	var sequence []byte
 	if _, err := asn1.Unmarshal(v.Value.Bytes, &sequence); err != nil {
 		return nil, err
@@ -143,9 +150,13 @@ func (v typedValue) elements() (all []typedValue, err error) {
 	return all, err
 }
 
-func plainContent(elements []typedValue) typedValue {
+func wrapAsDataContent(elements []typedValue) typedValue {
 	octets := marshalDER(marshalDER(elements))
-	return typedValue{Type: oidData, Value: asn1.RawValue{Class: asn1.ClassContextSpecific, IsCompound: true, Bytes: octets}}
+	return typedValue{Type: oidData, Value: asn1.RawValue{
+		Class:      asn1.ClassContextSpecific,
+		IsCompound: true,
+		Bytes:      octets,
+	}}
 }
 
 func marshalDER(value any) []byte {
@@ -156,7 +167,7 @@ func marshalDER(value any) []byte {
 // joinPKCS12 returns a store for the library alone. Its MAC protects nothing: it has no salt, and one iteration.
 func joinPKCS12(password string, safes ...typedValue) []byte {
 	const macKeyID, block = 3, sha256.BlockSize
-	encoded := javaCharacters(password + "\x00")
+	encoded := encodeUTF16BE(password + "\x00")
 	wholeBlocks := bytes.Repeat(encoded, block)[:(len(encoded)+block-1)/block*block]
 	key := sha256.Sum256(slices.Concat(bytes.Repeat([]byte{macKeyID}, block), wholeBlocks))
 	mac := hmac.New(sha256.New, key[:])
@@ -164,11 +175,12 @@ func joinPKCS12(password string, safes ...typedValue) []byte {
 
 	digest := []any{pkix.AlgorithmIdentifier{Algorithm: oidSHA256}, mac.Sum(nil)}
 	const version = 3
-	return marshalDER([]any{version, plainContent(safes), []any{digest, []byte{}}})
+	return marshalDER([]any{version, wrapAsDataContent(safes), []any{digest, []byte{}}})
 }
 
-// fillerParts has a key and a certificate that complete a layout. Neither is ever returned to a caller of readPKCS12.
-func fillerParts() (storeParts, error) {
+// placeholderStoreParts has a key and a certificate that complete a layout. Neither is ever returned to a caller of
+// readPKCS12.
+func placeholderStoreParts() (storeParts, error) {
 	key := ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
 	template := new(x509.Certificate)
 	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)

@@ -18,11 +18,13 @@ func cases(t *testing.T, file string) (lines [][]string) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for line := range strings.Lines(string(text)) {
 		if !strings.HasPrefix(line, "//") {
 			lines = append(lines, strings.Split(strings.TrimSuffix(line, "\n"), "\t"))
 		}
 	}
+
 	if len(lines) < 12 {
 		t.Fatalf("%s has %d cases, want at least 12", file, len(lines))
 	}
@@ -35,7 +37,7 @@ func TestSubjectsAreWrittenAsJavaDoes(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if name, err := subjectName(der); err != nil || name != c[1] {
+		if name, err := formatSubjectLikeJava(der); err != nil || name != c[1] {
 			t.Errorf("%s:\n got %q, %v\nwant %q", c[0], name, err, c[1])
 		}
 	}
@@ -46,12 +48,13 @@ func TestRulesDoWhatKafkaDoes(t *testing.T) {
 		got := "refused"
 		if rules, err := ParseRules(c[0]); err == nil {
 			for _, r := range rules {
-				if name, ok := r.apply(c[1]); ok {
+				if name, ok := r.mapToPrincipalName(c[1]); ok {
 					got = name
 					break
 				}
 			}
 		}
+
 		if got != c[2] {
 			t.Errorf("%s for %q: got %q, want %q", c[0], c[1], got, c[2])
 		}
@@ -71,6 +74,7 @@ func TestPrincipal(t *testing.T) {
 			}
 		}
 	}
+
 	workload := ca.Client("x", uris("https://example.com/", "spiffe://prod/ns/shop/sa/orders")).Leaf
 	short := `URI:spiffe:\/\/prod\/ns\/([^\/]+)\/sa\/([^\/]+)/$1.$2/U`
 	for _, c := range []struct {
@@ -86,7 +90,11 @@ func TestPrincipal(t *testing.T) {
 		{[]string{short, "DEFAULT"}, ca.Client("alice").Leaf, "User:CN=alice"},
 		{[]string{"URI"}, ca.Client("x", uris("spiffe://prod/a")).Leaf, "User:spiffe://prod/a"},
 		{[]string{"URI"}, ca.Client("alice").Leaf, `error: no rule matches the certificate's subject "CN=alice"`},
-		{[]string{"RULE:^CN=(.*)$/$1/"}, ca.Client("admin\rx").Leaf, "error: the certificate's subject has a line break in it"},
+		{
+			[]string{"RULE:^CN=(.*)$/$1/"},
+			ca.Client("admin\rx").Leaf,
+			"error: the certificate's subject has a line break in it",
+		},
 	} {
 		rules, err := ParseRules(c.rules...)
 		if err != nil {
@@ -118,6 +126,7 @@ func TestInvalidRules(t *testing.T) {
 			t.Errorf("%s: got %v, want %s", rule, err, want)
 		}
 	}
+
 	if _, err := ParseRules(`RULE:^CN=\[([^\]&]+)\]&&$/$1/`); err != nil {
 		t.Error(err)
 	}

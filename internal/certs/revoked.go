@@ -10,64 +10,80 @@ import (
 	"time"
 )
 
-// trust has the authorities for the other side's certificates, and the revoked certificates.
-type trust struct {
+// trustStore has the authorities for the other side's certificates, and the revoked certificates.
+type trustStore struct {
 	authorities *x509.CertPool                 // nil means those of the system
 	revoked     map[string]map[string]struct{} // serial numbers by issuer
-	until       time.Time                      // when the first list expires; zero means never
+	crlExpiry   time.Time                      // when the first list expires; zero means never
 }
 
-func (s *sources) trust() (trust, error) {
-	var t trust
-	if s.ca.path == "" {
+func (f *pemFiles) loadTrustStore() (trustStore, error) {
+	var t trustStore
+	if f.ca.path == "" {
 		return t, nil
 	}
-	authorities, err := s.ca.certificates()
+
+	authorities, err := f.ca.parseCertificates()
 	if err != nil {
 		return t, err
 	}
+
 	t.authorities = x509.NewCertPool()
 	for _, ca := range authorities {
 		t.authorities.AddCert(ca)
 	}
-	if s.crl.path == "" {
+
+	if f.crl.path == "" {
 		return t, nil
 	}
-	if s.crl.err != nil {
-		return t, s.crl.unreadable()
+	if f.crl.err != nil {
+		return t, f.crl.unreadableFileError()
 	}
-	return t, t.revoke(&s.crl, authorities)
+	return t, t.loadRevocationLists(&f.crl, authorities)
 }
 
-// revoke reads revocation lists in PEM, or one list in DER.
-func (t *trust) revoke(file *source, authorities []*x509.Certificate) error {
+// loadRevocationLists reads revocation lists in PEM, or one list in DER.
+func (t *trustStore) loadRevocationLists(file *pemFile, authorities []*x509.Certificate) error {
 	var lists [][]byte
 	for block, rest := pem.Decode(file.data); block != nil; block, rest = pem.Decode(rest) {
 		if block.Type == "X509 CRL" {
 			lists = append(lists, block.Bytes)
 		}
 	}
+
 	if lists == nil {
 		lists = [][]byte{file.data}
 	}
+
 	t.revoked = make(map[string]map[string]struct{})
 	for _, der := range lists {
 		list, err := x509.ParseRevocationList(der)
 		if err != nil {
-			return &Error{Key: file.key, Problem: "there is no revocation list in " + file.path + ": " + err.Error(), Hint: "name a CRL in PEM or DER"}
+			return &Error{
+				Key:     file.settingKey,
+				Problem: "there is no revocation list in " + file.path + ": " + err.Error(),
+				Hint:    "name a CRL in PEM or DER",
+			}
 		}
+
 		if !slices.ContainsFunc(authorities, func(ca *x509.Certificate) bool {
 			return bytes.Equal(ca.RawSubject, list.RawIssuer) && list.CheckSignatureFrom(ca) == nil
 		}) {
-			return &Error{Key: file.key, Problem: "the revocation list in " + file.path + " is not signed by a CA in client_ca, but by " + list.Issuer.String(),
-				Hint: "add that certificate to client_ca"}
+			return &Error{
+				Key: file.settingKey,
+				Problem: "the revocation list in " + file.path + " is not signed by a CA in client_ca, but by " +
+					list.Issuer.String(),
+				Hint: "add that certificate to client_ca",
+			}
 		}
-		t.add(list)
+
+		t.addRevocationList(list)
 	}
+
 	return nil
 }
 
-func (t *trust) add(list *x509.RevocationList) {
+func (t *trustStore) addRevocationList(list *x509.RevocationList) {
 	issuer := string(list.RawIssuer)
 	if t.revoked[issuer] == nil {
 		t.revoked[issuer] = make(map[string]struct{}, len(list.RevokedCertificateEntries))
@@ -75,21 +91,21 @@ func (t *trust) add(list *x509.RevocationList) {
 	for _, entry := range list.RevokedCertificateEntries {
 		t.revoked[issuer][string(entry.SerialNumber.Bytes())] = struct{}{}
 	}
-	if next := list.NextUpdate; !next.IsZero() && (t.until.IsZero() || next.Before(t.until)) {
-		t.until = next
+	if next := list.NextUpdate; !next.IsZero() && (t.crlExpiry.IsZero() || next.Before(t.crlExpiry)) {
+		t.crlExpiry = next
 	}
 }
 
-// check refuses a client if every chain from its certificate to an authority has a revoked certificate. Unlike
-// VerifyPeerCertificate, it runs for each handshake.
-func (t trust) check(state tls.ConnectionState) error {
-	if len(state.PeerCertificates) == 0 || slices.ContainsFunc(state.VerifiedChains, t.clean) {
+// checkNotRevoked refuses a client if every chain from its certificate to an authority has a revoked certificate.
+// Unlike VerifyPeerCertificate, it runs for each handshake.
+func (t trustStore) checkNotRevoked(state tls.ConnectionState) error {
+	if len(state.PeerCertificates) == 0 || slices.ContainsFunc(state.VerifiedChains, t.hasNoRevokedCert) {
 		return nil
 	}
 	return errors.New("the client's certificate is revoked: " + state.PeerCertificates[0].Subject.String())
 }
 
-func (t trust) clean(chain []*x509.Certificate) bool {
+func (t trustStore) hasNoRevokedCert(chain []*x509.Certificate) bool {
 	return !slices.ContainsFunc(chain, func(cert *x509.Certificate) bool {
 		_, revoked := t.revoked[string(cert.RawIssuer)][string(cert.SerialNumber.Bytes())]
 		return revoked

@@ -11,23 +11,24 @@ import (
 )
 
 const (
-	lookEvery  = time.Second      // minimum time between two checks of the files
-	retryEvery = 10 * time.Second // retry broken files that have not changed: a certificate may have become valid
-	warnBefore = 30 * 24 * time.Hour
+	fileCheckInterval = time.Second // minimum time between two checks of the files
+	// retry broken files that have not changed: a certificate may have become valid
+	reloadRetryInterval = 10 * time.Second
+	expiryWarningPeriod = 30 * 24 * time.Hour
 )
 
 // snapshot is the configuration for new connections. It never changes.
 type snapshot struct {
-	config  *tls.Config
-	pair    *tls.Certificate  // nil for a client without a certificate
-	pairs   []tls.Certificate // only for a client; pair is the one that expires first
-	missing []string          // names that the certificate should have, but lacks
-	trust   trust
+	config       *tls.Config
+	pair         *tls.Certificate  // nil for a client without a certificate
+	pairs        []tls.Certificate // only for a client; pair is the one that expires first
+	missingNames []string          // names that the certificate should have, but lacks
+	trust        trustStore
 }
 
-// needed returns when the next certificate must be valid. The first one may have expired, because that must not prevent
-// a start: it may be renewed at any moment.
-func (s *snapshot) needed(now time.Time) time.Time {
+// validityCheckTime returns when the next certificate must be valid. The first one may have expired, because that must
+// not prevent a start: it may be renewed at any moment.
+func (s *snapshot) validityCheckTime(now time.Time) time.Time {
 	if s.pair == nil {
 		return time.Time{}
 	}
@@ -40,51 +41,51 @@ type Status struct {
 	Problems []error   // current problems with the files and the certificate
 }
 
-// store has the latest valid snapshot of its files.
-type store struct {
-	files sources
+// reloadingStore has the latest valid snapshot of its files.
+type reloadingStore struct {
+	files pemFiles
 	// build creates the next snapshot. Parts that cannot be used keep their old value, and are reported.
-	build func(files *sources, last snapshot, now time.Time) (snapshot, []error)
-	tell  func(error)
-	now   func() time.Time
-	every time.Duration // lookEvery, except in tests
+	build         func(files *pemFiles, last snapshot, now time.Time) (snapshot, []error)
+	onProblem     func(error)
+	now           func() time.Time
+	checkInterval time.Duration // fileCheckInterval, except in tests
 
 	current atomic.Pointer[snapshot]
 
-	mu           sync.Mutex // held while the files are checked; new connections do not wait for it
-	looked, read time.Time
-	seen         stamp
-	wrong        []error // problems with the files
-	problems     []error // all reported problems
+	mu                  sync.Mutex // held while the files are checked; new connections do not wait for it
+	checkedAt, loadedAt time.Time
+	loadedVersions      fileVersions
+	loadErrors          []error // problems with the files
+	problems            []error // all reported problems
 }
 
-// open reads the files for the first time. All of them must be valid.
-func (s *store) open() []error {
+// loadInitialFiles reads the files for the first time. All of them must be valid.
+func (s *reloadingStore) loadInitialFiles() []error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.current.Store(&snapshot{})
-	s.looked = s.now()
-	s.load(s.looked)
-	if s.wrong == nil {
-		s.report(s.looked)
+	s.checkedAt = s.now()
+	s.loadFiles(s.checkedAt)
+	if s.loadErrors == nil {
+		s.reportNewProblems(s.checkedAt)
 	}
-	return s.wrong
+	return s.loadErrors
 }
 
-// newest returns the current snapshot. If the last check was long enough ago and no other goroutine is checking, it
-// checks the files first.
-func (s *store) newest() *snapshot {
+// refreshedSnapshot returns the current snapshot. If the last check was long enough ago and no other goroutine is
+// checking, it checks the files first.
+func (s *reloadingStore) refreshedSnapshot() *snapshot {
 	if s.mu.TryLock() {
 		defer s.mu.Unlock()
-		s.look()
+		s.reloadIfChanged()
 	}
 	return s.current.Load()
 }
 
-func (s *store) status() Status {
+func (s *reloadingStore) refreshedStatus() Status {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.look()
+	s.reloadIfChanged()
 	status := Status{Problems: slices.Clone(s.problems)}
 	if pair := s.current.Load().pair; pair != nil {
 		status.Expires = pair.Leaf.NotAfter
@@ -92,78 +93,92 @@ func (s *store) status() Status {
 	return status
 }
 
-func (s *store) look() {
+func (s *reloadingStore) reloadIfChanged() {
 	now := s.now()
-	if now.Sub(s.looked) < s.every {
+	if now.Sub(s.checkedAt) < s.checkInterval {
 		return
 	}
-	s.looked = now
-	if !s.seen.equal(s.files.stamp()) || s.wrong != nil && now.Sub(s.read) >= retryEvery {
-		s.load(now)
+	s.checkedAt = now
+	if !s.loadedVersions.equal(s.files.statFiles()) ||
+		(s.loadErrors != nil && now.Sub(s.loadedAt) >= reloadRetryInterval) {
+		s.loadFiles(now)
 	}
-	s.report(now)
+	s.reportNewProblems(now)
 }
 
-func (s *store) load(now time.Time) {
-	s.read, s.seen = now, s.files.read()
+func (s *reloadingStore) loadFiles(now time.Time) {
+	s.loadedAt, s.loadedVersions = now, s.files.readConsistently()
 	last := s.current.Load()
-	next, wrong := s.build(&s.files, *last, now)
-	for i, err := range wrong {
+	next, errs := s.build(&s.files, *last, now)
+	for i, err := range errs {
 		if last.config != nil {
-			wrong[i] = fmt.Errorf("%w; the previous files stay in use", err)
+			errs[i] = fmt.Errorf("%w; the previous files stay in use", err)
 		}
 	}
-	s.wrong = wrong
+
+	s.loadErrors = errs
 	s.current.Store(&next)
-	for _, file := range s.files.all() {
+	for _, file := range s.files.allFiles() {
 		file.data = nil // do not keep private keys in memory
 	}
 }
 
-// report reports each problem once, and again if it comes back.
-func (s *store) report(now time.Time) {
-	problems := append(slices.Clone(s.wrong), s.current.Load().problems(&s.files, now)...)
+// reportNewProblems reports each problem once, and again if it comes back.
+func (s *reloadingStore) reportNewProblems(now time.Time) {
+	problems := append(slices.Clone(s.loadErrors), s.current.Load().expiryAndNameProblems(&s.files, now)...)
 	for _, problem := range problems {
-		told := slices.ContainsFunc(s.problems, func(e error) bool { return e.Error() == problem.Error() })
-		if !told && s.tell != nil {
-			s.tell(problem)
+		wasReported := slices.ContainsFunc(s.problems, func(e error) bool { return e.Error() == problem.Error() })
+		if !wasReported && s.onProblem != nil {
+			s.onProblem(problem)
 		}
 	}
 	s.problems = problems
 }
 
-// problems returns the problems of the certificate and the revocation list in use.
-func (s *snapshot) problems(files *sources, now time.Time) (problems []error) {
+// expiryAndNameProblems returns the problems of the certificate and the revocation list in use.
+func (s *snapshot) expiryAndNameProblems(files *pemFiles, now time.Time) (problems []error) {
 	if s.pair != nil {
 		from := s.pair.Leaf.NotBefore
 		until := s.pair.Leaf.NotAfter
-		switch date := until.UTC().Format(day); {
+		switch date := until.UTC().Format(dateLayout); {
 		case now.After(until):
 			problem := "the certificate in use expired on " + date + ", so connections fail"
-			problems = append(problems, &Error{Key: files.cert.key, Problem: problem, Hint: "renew it"})
-		case until.Sub(now) < min(until.Sub(from)/10, warnBefore):
-			problems = append(problems, &Error{Key: files.cert.key, Problem: "the certificate in use expires on " + date, Hint: "renew it"})
+			problems = append(problems, &Error{Key: files.cert.settingKey, Problem: problem, Hint: "renew it"})
+		case until.Sub(now) < min(until.Sub(from)/10, expiryWarningPeriod):
+			problems = append(problems, &Error{
+				Key:     files.cert.settingKey,
+				Problem: "the certificate in use expires on " + date,
+				Hint:    "renew it",
+			})
 		}
 	}
-	if s.missing != nil {
-		problems = append(problems, lacks(files.cert, s.pair, s.missing))
+
+	if s.missingNames != nil {
+		problems = append(problems, missingNamesError(files.cert, s.pair, s.missingNames))
 	}
-	if until := s.trust.until; !until.IsZero() && now.After(until) {
-		problem := fmt.Sprintf("the revocation list in %s expired on %s: certificates that were revoked later are still accepted",
-			files.crl.path, until.UTC().Format(day))
-		problems = append(problems, &Error{Key: files.crl.key, Problem: problem, Hint: "publish a new one"})
+	if until := s.trust.crlExpiry; !until.IsZero() && now.After(until) {
+		problem := fmt.Sprintf(
+			"the revocation list in %s expired on %s: certificates that were revoked later are still accepted",
+			files.crl.path, until.UTC().Format(dateLayout))
+		problems = append(problems, &Error{Key: files.crl.settingKey, Problem: problem, Hint: "publish a new one"})
 	}
 	return problems
 }
 
-func lacks(file source, pair *tls.Certificate, names []string) error {
+func missingNamesError(file pemFile, pair *tls.Certificate, names []string) error {
 	has := slices.Clone(pair.Leaf.DNSNames)
 	for _, ip := range pair.Leaf.IPAddresses {
 		has = append(has, ip.String())
 	}
-	problem := fmt.Sprintf("the certificate in %s is not for %s, the address that clients connect to", file.path, strings.Join(names, ", "))
+
+	problem := fmt.Sprintf("the certificate in %s is not for %s, the address that clients connect to",
+		file.path, strings.Join(names, ", "))
 	if has == nil {
-		return &Error{Key: file.key, Problem: problem, Hint: "it has no subject alternative names, and most clients ignore the common name"}
+		return &Error{
+			Key:     file.settingKey,
+			Problem: problem,
+			Hint:    "it has no subject alternative names, and most clients ignore the common name",
+		}
 	}
-	return &Error{Key: file.key, Problem: problem, Hint: "it is for " + strings.Join(has, ", ")}
+	return &Error{Key: file.settingKey, Problem: problem, Hint: "it is for " + strings.Join(has, ", ")}
 }

@@ -18,17 +18,25 @@ type (
 
 // keywords are the attributes with a name in RFC 2253. Java writes all others as numbers.
 var keywords = map[string]string{
-	"2.5.4.3": "CN", "2.5.4.6": "C", "2.5.4.7": "L", "2.5.4.8": "ST", "2.5.4.9": "STREET", "2.5.4.10": "O", "2.5.4.11": "OU",
-	"0.9.2342.19200300.100.1.1": "UID", "0.9.2342.19200300.100.1.25": "DC",
+	"2.5.4.3":                    "CN",
+	"2.5.4.6":                    "C",
+	"2.5.4.7":                    "L",
+	"2.5.4.8":                    "ST",
+	"2.5.4.9":                    "STREET",
+	"2.5.4.10":                   "O",
+	"2.5.4.11":                   "OU",
+	"0.9.2342.19200300.100.1.1":  "UID",
+	"0.9.2342.19200300.100.1.25": "DC",
 }
 
-// subjectName writes a subject like Java's X500Principal.getName, because Kafka's rules and ACLs use that form.
-// pkix.Name.String differs in escaping, in the known names, and in how it joins attributes.
-func subjectName(der []byte) (string, error) {
+// formatSubjectLikeJava writes a subject like Java's X500Principal.getName, because Kafka's rules and ACLs use that
+// form. pkix.Name.String differs in escaping, in the known names, and in how it joins attributes.
+func formatSubjectLikeJava(der []byte) (string, error) {
 	var names []relativeNameSET
 	if rest, err := asn1.Unmarshal(der, &names); err != nil || len(rest) > 0 {
 		return "", fmt.Errorf("the certificate's subject cannot be read: %v", err)
 	}
+
 	var text []string
 	for _, name := range slices.Backward(names) { // the last one is the most specific
 		var parts []string
@@ -51,13 +59,14 @@ func (a attribute) String() string {
 	if _, err := asn1.Unmarshal(a.Value.FullBytes, &value); err != nil || a.Value.Tag == asn1.TagNumericString {
 		return keyword + "=#" + hex.EncodeToString(a.Value.FullBytes)
 	}
-	return keyword + "=" + escape(value)
+	return keyword + "=" + escapeDNValue(value)
 }
 
-var escapes = strings.NewReplacer(`,`, `\,`, `=`, `\=`, `+`, `\+`, `<`, `\<`, `>`, `\>`, `#`, `\#`, `;`, `\;`, `"`, `\"`, `\`, `\\`, "\x00", `\00`)
+var escapes = strings.NewReplacer(`,`, `\,`, `=`, `\=`, `+`, `\+`, `<`, `\<`, `>`, `\>`, `#`, `\#`, `;`, `\;`, `"`,
+	`\"`, `\`, `\\`, "\x00", `\00`)
 
-// escape escapes special characters, and spaces at both ends.
-func escape(value string) string {
+// escapeDNValue escapes special characters, and spaces at both ends.
+func escapeDNValue(value string) string {
 	inner := strings.TrimLeft(value, " ")
 	before := len(value) - len(inner)
 	inner = strings.TrimRight(inner, " ")

@@ -8,17 +8,18 @@ import (
 	"slices"
 )
 
-// verifyServer verifies a server as crypto/tls does. But a certificate without alternative names counts for its common
-// name, as it does for Kafka's clients. Only private authorities issue such certificates.
-func verifyServer(roots *x509.CertPool, host string) func(tls.ConnectionState) error {
+// newServerVerifier verifies a server as crypto/tls does. But a certificate without alternative names counts for its
+// common name, as it does for Kafka's clients. Only private authorities issue such certificates.
+func newServerVerifier(roots *x509.CertPool, host string) func(tls.ConnectionState) error {
 	return func(state tls.ConnectionState) error {
 		options := x509.VerifyOptions{Roots: roots, Intermediates: x509.NewCertPool()}
 		for _, cert := range state.PeerCertificates[1:] { // crypto/tls has refused a server without a certificate
 			options.Intermediates.AddCert(cert)
 		}
+
 		chains, err := state.PeerCertificates[0].Verify(options)
 		if err == nil {
-			err = verifyName(chains, host)
+			err = verifyHostnameOrCommonName(chains, host)
 		}
 		if err != nil {
 			return &tls.CertificateVerificationError{UnverifiedCertificates: state.PeerCertificates, Err: err}
@@ -27,15 +28,20 @@ func verifyServer(roots *x509.CertPool, host string) func(tls.ConnectionState) e
 	}
 }
 
-func verifyName(chains [][]*x509.Certificate, host string) error {
+func verifyHostnameOrCommonName(chains [][]*x509.Certificate, host string) error {
 	leaf := chains[0][0]
 	if len(leaf.DNSNames)+len(leaf.IPAddresses)+len(leaf.URIs)+len(leaf.EmailAddresses) > 0 {
 		return leaf.VerifyHostname(host)
 	}
+
 	name := leaf.Subject.CommonName
-	if slices.ContainsFunc(slices.Concat(chains...), constrainsNames) { // package x509 applies them to alternative names only
-		return fmt.Errorf("the CA has name constraints, so the certificate needs an alternative name, not only the common name %q", name)
+	// package x509 applies them to alternative names only
+	if slices.ContainsFunc(slices.Concat(chains...), hasNameConstraints) {
+		return fmt.Errorf(
+			"the CA has name constraints, so the certificate needs an alternative name, not only the common name %q",
+			name)
 	}
+
 	named := &x509.Certificate{DNSNames: []string{name}}
 	if ip := net.ParseIP(name); ip != nil {
 		named = &x509.Certificate{IPAddresses: []net.IP{ip}}
@@ -43,6 +49,6 @@ func verifyName(chains [][]*x509.Certificate, host string) error {
 	return named.VerifyHostname(host)
 }
 
-func constrainsNames(ca *x509.Certificate) bool {
+func hasNameConstraints(ca *x509.Certificate) bool {
 	return len(ca.PermittedDNSDomains)+len(ca.ExcludedDNSDomains)+len(ca.PermittedIPRanges)+len(ca.ExcludedIPRanges) > 0
 }

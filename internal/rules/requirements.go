@@ -25,7 +25,7 @@ func collectKeys(section reflect.Type, prefix string) []Key {
 			continue
 		}
 
-		keys = append(keys, Key{Name: name, Path: prefix + name, Since: release.Of(field.Tag.Get("since"))})
+		keys = append(keys, Key{Name: name, Path: prefix + name, Since: release.Parse(field.Tag.Get("since"))})
 		value := field.Type
 		if value.Kind() == reflect.Pointer {
 			value = value.Elem()

@@ -53,7 +53,7 @@ func Checksum(text []byte) string { return fmt.Sprintf("%x", sha256.Sum256(text)
 func (p *Policy) prepareSet(s *Set) {
 	for i := range s.Rules {
 		rule := &s.Rules[i]
-		if !pattern.FitsAny(rule.Match.Proxy, p.options.Instance) {
+		if !pattern.MatchesAny(rule.Match.Proxy, p.options.Instance) {
 			continue
 		}
 		if rule.LimitsFetches() {

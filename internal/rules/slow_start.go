@@ -155,7 +155,7 @@ func (p *Policy) SlowStart(request *policy.Request) fetchlimit.Limit {
 func (p *Policy) SlowStartOf(group string) *proxystatus.SlowStart {
 	limit := p.set.Load().latestSlowStart(func(r *fetchRule) bool {
 		exemptsOnlySome := r.limit.NoEase && !r.limit.AllMembers && !r.limit.AnyMember
-		return pattern.FitsAny(r.Match.Group, group) && !exemptsOnlySome
+		return pattern.MatchesAny(r.Match.Group, group) && !exemptsOnlySome
 	})
 	if !limit.FitLock {
 		return nil

@@ -18,7 +18,7 @@ func (p *Policy) Status() proxystatus.RuleSet {
 	status.LastRecordedEnd = set.lastRecordedEnd
 	for i := range set.Rules {
 		r := &set.Rules[i]
-		if pattern.FitsAny(r.Match.Proxy, p.options.Instance) && !r.Expired() {
+		if pattern.MatchesAny(r.Match.Proxy, p.options.Instance) && !r.Expired() {
 			status.InForce = append(status.InForce, proxystatus.Rule{Name: r.Name, DryRun: p.IsDry(r), Note: r.Note})
 		}
 	}
@@ -37,13 +37,13 @@ func (p *Policy) File() string {
 func (p *Policy) LimitsOn(to []proxystatus.Limit, group string) []proxystatus.Limit {
 	for _, r := range p.set.Load().fetchRules {
 		switch l := &r.limit; {
-		case !l.AllMembers && !l.AnyMember, r.Expired(), !pattern.FitsAny(r.Match.Group, group):
+		case !l.AllMembers && !l.AnyMember, r.Expired(), !pattern.MatchesAny(r.Match.Group, group):
 		case l.IsRate():
 			to = append(to, proxystatus.Rate)
 		case l.IsPause() && matchesEverything(r.Match.Proxy):
 			to = append(to, proxystatus.Paused)
 		case l.IsPause():
-			to = append(to, proxystatus.TakeOut)
+			to = append(to, proxystatus.MemberRemoval)
 		}
 	}
 

@@ -27,15 +27,15 @@ func (r *Rate) UnmarshalText(b []byte) error {
 	rate := records / seconds
 	switch {
 	case badTop != nil || badBottom != nil:
-		return settings.Bad(hint, "%q is not a number", b)
+		return settings.InvalidValuef(hint, "%q is not a number", b)
 	case rate == 0:
-		return settings.Bad("write a higher rate, or pause: true", "a rate cannot be 0")
+		return settings.InvalidValuef("write a higher rate, or pause: true", "a rate cannot be 0")
 	case rate >= minRate && rate <= maxRate:
 		*r = Rate(rate)
 		return nil
 	}
 
-	return settings.Bad(hint, "the rate %s is out of range", b)
+	return settings.InvalidValuef(hint, "the rate %s is out of range", b)
 }
 
 // Time is a time that was written with its zone. Proxies may run in other zones than the person who writes it.
@@ -62,11 +62,11 @@ func (t *Time) UnmarshalText(b []byte) error {
 			}
 		}
 		if _, err := time.Parse(clock, text); err == nil {
-			return settings.Bad("add Z for UTC, or an offset such as +01:00", "the time %s has no zone", b)
+			return settings.InvalidValuef("add Z for UTC, or an offset such as +01:00", "the time %s has no zone", b)
 		}
 	}
 
-	return settings.Bad("write date, time and zone, as in 2099-01-05T09:30:00Z", "%q is not a time", b)
+	return settings.InvalidValuef("write date, time and zone, as in 2099-01-05T09:30:00Z", "%q is not a time", b)
 }
 
 // UTC returns the time. It is zero for nil.

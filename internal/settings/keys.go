@@ -17,16 +17,22 @@ type Key struct {
 }
 
 // Keys lists the settings of a struct, or of a pointer to one, in the order of the fields.
-func Keys(in any) []Key { return keysOf(reflect.Indirect(reflect.ValueOf(in)).Type(), "", true) }
+func Keys(in any) []Key { return collectKeys(reflect.Indirect(reflect.ValueOf(in)).Type(), "", true) }
 
-func keysOf(t reflect.Type, path string, plain bool) (all []Key) {
-	for _, f := range fieldsOf(reflect.New(t).Elem()) {
-		k := Key{Name: Join(path, f.name), Default: f.tag.Get("default"), Help: f.tag.Get("help"), Values: Bounds(f.tag),
-			List: f.value.Kind() == reflect.Slice}
-		of := f.value.Type()
+func collectKeys(t reflect.Type, path string, plain bool) (all []Key) {
+	for _, f := range yamlTaggedFields(reflect.New(t).Elem()) {
+		k := Key{
+			Name:    Join(path, f.name),
+			Default: f.tag.Get("default"),
+			Help:    f.tag.Get("help"),
+			Values:  Bounds(f.tag),
+			List:    f.value.Kind() == reflect.Slice,
+		}
+
+		elemType := f.value.Type()
 		below := k.Name
-		for ; of != reflect.TypeFor[json.RawMessage](); of = of.Elem() {
-			if kind := of.Kind(); kind == reflect.Slice {
+		for ; elemType != reflect.TypeFor[json.RawMessage](); elemType = elemType.Elem() {
+			if kind := elemType.Kind(); kind == reflect.Slice {
 				below += "[]"
 			} else if kind == reflect.Map {
 				below += ".NAME"
@@ -34,16 +40,19 @@ func keysOf(t reflect.Type, path string, plain bool) (all []Key) {
 				break
 			}
 		}
-		section := of.Kind() == reflect.Struct && len(fieldsOf(reflect.New(of).Elem())) > 0
-		isNested := section || f.value.Kind() == reflect.Map || of == reflect.TypeFor[json.RawMessage]()
+
+		section := elemType.Kind() == reflect.Struct && len(yamlTaggedFields(reflect.New(elemType).Elem())) > 0
+		isNested := section || f.value.Kind() == reflect.Map || elemType == reflect.TypeFor[json.RawMessage]()
 		k.Plain = plain && !isNested
+
 		if !section || k.Help != "" {
 			all = append(all, k)
 		}
 		if section {
-			all = append(all, keysOf(of, below, plain && f.value.Kind() == reflect.Struct)...)
+			all = append(all, collectKeys(elemType, below, plain && f.value.Kind() == reflect.Struct)...)
 		}
 	}
+
 	return all
 }
 
@@ -62,11 +71,11 @@ func Bounds(tag reflect.StructTag) string {
 	return ""
 }
 
-// nearest returns the hint for an unknown key: the most similar key of the section, or a setting with this name in
-// another section.
-func (m *Mistakes) nearest(path, name string, names []string) string {
-	best, far := Closest(name, names)
-	if far <= max(2, len(name)/3) {
+// hintForUnknownKey returns the hint for an unknown key: the most similar key of the section, or a setting with this
+// name in another section.
+func (m *Mistakes) hintForUnknownKey(path, name string, names []string) string {
+	best, minDistance := Closest(name, names)
+	if minDistance <= max(2, len(name)/3) {
 		return "the nearest known key is " + Join(path, best)
 	}
 	for _, k := range Keys(m.root) {
@@ -80,23 +89,24 @@ func (m *Mistakes) nearest(path, name string, names []string) string {
 // Closest returns the most similar candidate, and its distance from name.
 func Closest(name string, candidates []string) (string, int) {
 	best := ""
-	far := 1 << 30
+	minDistance := 1 << 30
 	name = name[:min(len(name), 256)] // the cost grows with the length
 	for _, c := range candidates {
-		if d := distance(strings.ToLower(name), strings.ToLower(c)); d < far {
+		if d := editDistance(strings.ToLower(name), strings.ToLower(c)); d < minDistance {
 			best = c
-			far = d
+			minDistance = d
 		}
 	}
-	return best, far
+	return best, minDistance
 }
 
-// distance returns the number of single-character edits from a to b.
-func distance(a, b string) int {
+// editDistance returns the number of single-character edits from a to b.
+func editDistance(a, b string) int {
 	row := make([]int, len(b)+1)
 	for j := range row {
 		row[j] = j
 	}
+
 	for i := range len(a) {
 		diagonal := row[0]
 		row[0] = i + 1
@@ -109,5 +119,6 @@ func distance(a, b string) int {
 			row[j+1] = min(cost, row[j]+1, row[j+1]+1)
 		}
 	}
+
 	return row[len(b)]
 }

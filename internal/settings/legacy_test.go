@@ -13,6 +13,7 @@ func TestInvalidYAMLOfReleases(t *testing.T) {
 		B []string `yaml:"b"`
 		N int      `yaml:"n"`
 	}
+
 	for text, want := range map[string]string{
 		"a: *x\nb: [&x y]\nn: 3":             "{y [y] 3}",
 		"a: &é y\nb: [*é]":                   "{y [y] 0}",
@@ -25,6 +26,7 @@ func TestInvalidYAMLOfReleases(t *testing.T) {
 			t.Errorf("Read(%q): got %v, %v, want %s", text, *got, m.All, want)
 		}
 	}
+
 	for _, text := range []string{"a: *x", "a: >x", "n:\nx", "a: y\x00\x00", "a: *x\nb: &x [*x]"} {
 		if _, m := Read[file]([]byte(text)); len(m.All) != 1 || !strings.Contains(m.All[0].Problem, "not valid YAML") {
 			t.Errorf("Read(%q): got %v, want one error \"not valid YAML\"", text, m.All)
@@ -39,6 +41,7 @@ func TestFallbackWarning(t *testing.T) {
 		B []string `yaml:"b"`
 		N int      `yaml:"n"`
 	}
+
 	for text, line := range map[string]int{
 		"n: 3\nb: [-f, -]":               2, // the parser of Kubernetes
 		"n: 3\r\n\r\nb: [-f, -]\r\n":     3,
@@ -53,9 +56,11 @@ func TestFallbackWarning(t *testing.T) {
 		_, m := Read[file]([]byte(text))
 		switch {
 		case len(m.All) > 0 || len(m.Warnings) != min(line, 1):
-			t.Errorf("Read(%q): got the errors %v and the warnings %v, want only %d warnings", text, m.All, m.Warnings, min(line, 1))
+			t.Errorf("Read(%q): got the errors %v and the warnings %v, want only %d warnings",
+				text, m.All, m.Warnings, min(line, 1))
 		case line > 0:
-			if w := m.Warnings[0]; w.Line != line || w.Column < 1 || w.Hint == "" || !strings.Contains(w.Problem, "fallback parser") {
+			if w := m.Warnings[0]; w.Line != line || w.Column < 1 || w.Hint == "" ||
+				!strings.Contains(w.Problem, "fallback parser") {
 				t.Errorf("%q: %d:%d: %v, want line %d", text, w.Line, w.Column, w, line)
 			}
 		}

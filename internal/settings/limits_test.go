@@ -32,7 +32,8 @@ func beyondLimits() map[string]struct{ text, want string } {
 
 func TestLimits(t *testing.T) {
 	for name, c := range beyondLimits() {
-		if _, m := Read[config]([]byte(c.text)); len(m.All) > MaxMistakes+1 || !strings.Contains(fmt.Sprint(m.Err()), c.want) {
+		if _, m := Read[config]([]byte(c.text)); len(m.All) > MaxMistakes+1 ||
+			!strings.Contains(fmt.Sprint(m.Err()), c.want) {
 			t.Errorf("%s: got the error %.200v, want %q", name, m.Err(), c.want)
 		}
 	}

@@ -14,8 +14,8 @@ type Mistake struct {
 	policy.ConfigError
 }
 
-func mistake(at Place, key, problem, hint string) *Mistake {
-	return &Mistake{at, policy.ConfigError{Key: key, Problem: problem, Hint: hint}}
+func newMistake(at Place, key, problem, hint string) *Mistake {
+	return &Mistake{Place: at, ConfigError: policy.ConfigError{Key: key, Problem: problem, Hint: hint}}
 }
 
 // Mistakes collects the validation errors and warnings of one text.
@@ -29,24 +29,25 @@ type Mistakes struct {
 
 // Add adds a mistake. hint says what to write instead, and may be empty.
 func (m *Mistakes) Add(key, problem, hint string) {
-	m.add(mistake(m.Places[key], key, problem, hint))
+	m.addUnlessFull(newMistake(m.Places[key], key, problem, hint))
 }
 
 // Warn adds a warning.
 func (m *Mistakes) Warn(key, problem, hint string) {
-	m.Warnings = append(m.Warnings, mistake(m.Places[key], key, problem, hint))
+	m.Warnings = append(m.Warnings, newMistake(m.Places[key], key, problem, hint))
 }
 
 // MaxMistakes limits the mistakes that are reported for a text. Checks search the list, so it must stay short.
 const MaxMistakes = 100
 
-func (m *Mistakes) full() bool { return len(m.All) > MaxMistakes }
+func (m *Mistakes) isFull() bool { return len(m.All) > MaxMistakes }
 
-func (m *Mistakes) add(one *Mistake) {
+func (m *Mistakes) addUnlessFull(one *Mistake) {
 	if len(m.All) == MaxMistakes {
-		one = mistake(one.Place, "", fmt.Sprintf("there are more than %d mistakes", MaxMistakes), "correct these first")
+		one = newMistake(one.Place, "",
+			fmt.Sprintf("there are more than %d mistakes", MaxMistakes), "correct these first")
 	}
-	if !m.full() {
+	if !m.isFull() {
 		m.All = append(m.All, one)
 	}
 }
@@ -78,20 +79,21 @@ func (m *Mistakes) Err() error {
 	return errors.Join(all...)
 }
 
-// Bad returns the error for an invalid value.
-func Bad(hint, format string, args ...any) error {
+// InvalidValuef returns the error for an invalid value.
+func InvalidValuef(hint, format string, args ...any) error {
 	return &policy.ConfigError{Problem: fmt.Sprintf(format, args...), Hint: hint}
 }
 
-// Below prefixes the key of an error. It returns a *policy.ConfigError, or joined ones.
-func Below(key string, err error) error {
+// PrefixErrorKey prefixes the key of an error. It returns a *policy.ConfigError, or joined ones.
+func PrefixErrorKey(key string, err error) error {
 	if joined, ok := err.(interface{ Unwrap() []error }); ok {
 		var all []error
 		for _, one := range joined.Unwrap() {
-			all = append(all, Below(key, one))
+			all = append(all, PrefixErrorKey(key, one))
 		}
 		return errors.Join(all...)
 	}
+
 	var one *policy.ConfigError
 	if errors.As(err, &one) {
 		return &policy.ConfigError{Key: Join(key, one.Key), Problem: one.Problem, Hint: one.Hint}

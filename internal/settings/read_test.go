@@ -12,7 +12,7 @@ type loud string
 
 func (l *loud) UnmarshalText(b []byte) error {
 	if string(b) == "quiet" {
-		return Bad("be loud", "is quiet")
+		return InvalidValuef("be loud", "is quiet")
 	}
 	*l = loud(strings.ToUpper(string(b)))
 	return nil
@@ -59,14 +59,40 @@ func TestRead(t *testing.T) {
 		{
 			"JSON", `{"name":"a","base":3,"on":true,"loud":"x","tags":"one","days":["36h"],"size":"2KiB","level":"low","rules":[{"topic":"t"},{}],"nodes":{"7":"h"},` +
 				`"more":{"topic":"p\u00e9\n"},"any":{"a":[1,"1",null,true,"a:b"]}}`,
-			config{Name: "a", Base: 3, On: true, Loud: "X", Tags: []string{"one"}, Days: []time.Duration{36 * time.Hour}, Size: 2048, Rules: []rule{{"t"}, {"*"}},
-				Nodes: map[int32]string{7: "h"}, More: &rule{"pé\n"}, Any: json.RawMessage(`{"a":[1,"1",null,true,"a:b"]}`)}, "",
+			config{
+				Name:  "a",
+				Base:  3,
+				On:    true,
+				Loud:  "X",
+				Tags:  []string{"one"},
+				Days:  []time.Duration{36 * time.Hour},
+				Size:  2048,
+				Rules: []rule{{"t"}, {"*"}},
+				Nodes: map[int32]string{7: "h"},
+				More:  &rule{"pé\n"},
+				Any:   json.RawMessage(`{"a":[1,"1",null,true,"a:b"]}`),
+			}, "",
 		},
-		{"YAML", "more: {}\ntags: [a, b]\nrules:\n- topic: t\n", config{Name: "nobody", Days: days, Level: 1, Tags: []string{"a", "b"}, Rules: []rule{{"t"}}, More: &rule{"*"}}, ""},
+		{"YAML", "more: {}\ntags: [a, b]\nrules:\n- topic: t\n", config{
+			Name:  "nobody",
+			Days:  days,
+			Level: 1,
+			Tags:  []string{"a", "b"},
+			Rules: []rule{{"t"}},
+			More:  &rule{"*"},
+		}, ""},
 		{"neither", "{", standard, "YAML: not valid YAML: the text ends inside a list or mapping (close each [ and {)"},
-		{"not a mapping", "[]", standard, "is a list where keys are expected (write name, base, on, loud, tags, days, size, level, rules, nodes, more, any below it)"},
-		{"all wrong", `{"Inner":1,"base":10,"days":"1d","level":"higher","loud":"quiet","more":null,"nme":1,"nodes":{"x":"h","2147483648":"h"},"on":"yes","rules":[{"tropic":1},{"topic":""},3],"size":1}`,
-			config{Name: "nobody", Days: days, Level: 1, Nodes: map[int32]string{}, Rules: []rule{{"*"}, {}, {"*"}}}, strings.Join([]string{
+		{"not a mapping", "[]", standard,
+			"is a list where keys are expected (write name, base, on, loud, tags, days, size, level, rules, nodes, more, any below it)"},
+		{"all wrong",
+			`{"Inner":1,"base":10,"days":"1d","level":"higher","loud":"quiet","more":null,"nme":1,"nodes":{"x":"h","2147483648":"h"},"on":"yes","rules":[{"tropic":1},{"topic":""},3],"size":1}`,
+			config{
+				Name:  "nobody",
+				Days:  days,
+				Level: 1,
+				Nodes: map[int32]string{},
+				Rules: []rule{{"*"}, {}, {"*"}},
+			}, strings.Join([]string{
 				"Inner: unknown key (the nearest known key is name, the keys here are name, base, on, loud, tags, days, size, level, rules, nodes, more, any)",
 				"base: the number 10 is out of range (write 1 to 9)",
 				"days: is text where a list is expected (write [a, b], or one - a line)",
@@ -101,7 +127,8 @@ func TestKeys(t *testing.T) {
 	for _, k := range Keys(config{}) {
 		got = append(got, strings.Join([]string{k.Name, k.Default, k.Values}, "|"))
 	}
-	want := []string{"name|nobody|", "base||1 to 9", "on||", "loud||", "tags||", "days|1d, 2d|", "size||1KiB or more", "level|high|low, high",
+	want := []string{"name|nobody|", "base||1 to 9", "on||", "loud||", "tags||", "days|1d, 2d|", "size||1KiB or more",
+		"level|high|low, high",
 		"rules[].topic|*|", "nodes||", "more.topic|*|", "any||"}
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("Keys: got %q\nwant %q", got, want)
@@ -110,15 +137,18 @@ func TestKeys(t *testing.T) {
 
 // Policies get their settings as JSON from encoding/json.
 func FuzzJSON(f *testing.F) {
-	for _, s := range []string{"", "a\nb ", "<&>", "\u2028\x01\x7f", "\U0001f600\\\"'", "k:9092", "~", "12", "*a", "- a", "#", "<<", "\r\n", "\ufeff"} {
+	for _, s := range []string{"", "a\nb ", "<&>", "\u2028\x01\x7f", "\U0001f600\\\"'", "k:9092", "~", "12", "*a",
+		"- a", "#", "<<", "\r\n", "\ufeff"} {
 		f.Add(s)
 	}
+
 	f.Fuzz(func(t *testing.T, s string) {
 		s = strings.ToValidUTF8(s[:min(len(s), maxPath/2)], "?")
 		in, err := json.Marshal(map[string]any{"name": s, "any": map[string]any{s: []string{s}}})
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		var want struct {
 			Name string
 			Any  json.RawMessage
@@ -126,6 +156,7 @@ func FuzzJSON(f *testing.F) {
 		if err := json.Unmarshal(in, &want); err != nil {
 			t.Fatal(err)
 		}
+
 		got, m := Read[config](in)
 		if err := m.Err(); err != nil || got.Name != want.Name || string(got.Any) != string(want.Any) {
 			t.Errorf("Read(%s): got %q %s, %v, want %q %s", in, got.Name, got.Any, err, want.Name, want.Any)
@@ -146,7 +177,8 @@ func TestPlainValues(t *testing.T) {
 
 func TestReadOptional(t *testing.T) {
 	c, m := ReadOptional[config]([]byte("name:\nmore:\nrules: [{topic: }]\nnme:"))
-	if c.Name != "nobody" || c.More != nil || c.Rules[0].Topic != "*" || m.Written("name") || len(m.All) != 1 || !m.Has("nme") {
+	if c.Name != "nobody" || c.More != nil || c.Rules[0].Topic != "*" || m.Written("name") || len(m.All) != 1 ||
+		!m.Has("nme") {
 		t.Errorf("ReadOptional: got %+v, %v, want the defaults and one error at nme", c, m.Err())
 	}
 }

@@ -14,8 +14,8 @@ import (
 	"time"
 )
 
-// setText sets a single value from text.
-func setText(v reflect.Value, tag reflect.StructTag, in string) error {
+// setFromText sets a single value from text.
+func setFromText(v reflect.Value, tag reflect.StructTag, in string) error {
 	if u, ok := v.Addr().Interface().(encoding.TextUnmarshaler); ok {
 		return u.UnmarshalText([]byte(in))
 	}
@@ -24,25 +24,29 @@ func setText(v reflect.Value, tag reflect.StructTag, in string) error {
 			return err
 		}
 	}
+
 	if v.Kind() == reflect.String && tag.Get("one") == "" {
 		v.SetString(in)
 		return nil
 	}
+
 	in = strings.TrimSpace(in)
 	if one := tag.Get("one"); one != "" {
-		return choose(v, in, strings.Split(one, ","))
+		return setEnumValue(v, in, strings.Split(one, ","))
 	}
+
 	if v.Kind() == reflect.Bool {
 		in = strings.ToLower(in)
 		if in != "true" && in != "false" {
-			return Bad("write true or false", "%q is neither true nor false", in)
+			return InvalidValuef("write true or false", "%q is neither true nor false", in)
 		}
 		v.SetBool(in == "true")
 		return nil
 	}
+
 	n, err := ParseInt(v.Type(), in)
 	if err == nil {
-		err = within(v, tag, n, in)
+		err = checkIntBounds(v, tag, n, in)
 	}
 	if err == nil {
 		v.SetInt(n)
@@ -50,15 +54,16 @@ func setText(v reflect.Value, tag reflect.StructTag, in string) error {
 	return err
 }
 
-func choose(v reflect.Value, in string, values []string) error {
+func setEnumValue(v reflect.Value, in string, values []string) error {
 	i := slices.Index(values, in)
 	if i < 0 {
 		hint := "write " + values[0]
 		if last := len(values) - 1; last > 0 {
 			hint = "write " + strings.Join(values[:last], ", ") + " or " + values[last]
 		}
-		return Bad(hint, "%q is not a value of this setting", in)
+		return InvalidValuef(hint, "%q is not a value of this setting", in)
 	}
+
 	switch v.Kind() {
 	case reflect.String:
 		v.SetString(in)
@@ -79,12 +84,13 @@ func ParseInt(t reflect.Type, in string) (int64, error) {
 	case t.Kind() == reflect.Int64:
 		return ParseSize(in)
 	}
+
 	n, err := strconv.ParseInt(in, 10, 64)
 	switch {
 	case errors.Is(err, strconv.ErrRange):
-		err = Bad("write a smaller one", "the number %s is out of range", in)
+		err = InvalidValuef("write a smaller one", "the number %s is out of range", in)
 	case err != nil:
-		err = Bad("write a whole number", "%q is not a number", in)
+		err = InvalidValuef("write a whole number", "%q is not a number", in)
 	}
 	return n, err
 }
@@ -93,21 +99,22 @@ func ParseInt(t reflect.Type, in string) (int64, error) {
 func Check(in any, path string) error {
 	at := field{value: reflect.Indirect(reflect.ValueOf(in))}
 	for name := range strings.SplitSeq(path, ".") {
-		all := fieldsOf(at.value)
+		all := yamlTaggedFields(at.value)
 		at = all[slices.IndexFunc(all, func(f field) bool { return f.name == name })]
 	}
+
 	text := fmt.Sprint(at.value.Interface())
 	switch {
 	case at.value.CanInt():
-		return within(at.value, at.tag, at.value.Int(), text)
+		return checkIntBounds(at.value, at.tag, at.value.Int(), text)
 	case at.tag.Get("one") != "":
-		return setText(at.value, at.tag, text)
+		return setFromText(at.value, at.tag, text)
 	}
 	return nil
 }
 
-// within reports a number that is outside the bounds of its field or type.
-func within(v reflect.Value, tag reflect.StructTag, n int64, in string) error {
+// checkIntBounds reports a number that is outside the bounds of its field or type.
+func checkIntBounds(v reflect.Value, tag reflect.StructTag, n int64, in string) error {
 	low := int64(math.MinInt64)
 	high := int64(math.MaxInt64)
 	for bound, name := range map[*int64]string{&low: "min", &high: "max"} {
@@ -118,22 +125,24 @@ func within(v reflect.Value, tag reflect.StructTag, n int64, in string) error {
 			}
 		}
 	}
+
 	hint := "write " + Bounds(tag)
 	if v.OverflowInt(n) {
 		hint = "write a smaller one"
 	} else if n >= low && n <= high {
 		return nil
 	}
+
 	what := "number"
 	if v.Type() == reflect.TypeFor[time.Duration]() {
 		what = "duration"
 	} else if v.Kind() == reflect.Int64 {
 		what = "size"
 	}
-	return Bad(hint, "the %s %s is out of range", what, in)
+	return InvalidValuef(hint, "the %s %s is out of range", what, in)
 }
 
-var days = regexp.MustCompile(`^([0-9]+(?:\.[0-9]+)?)d(.*)$`)
+var daysPattern = regexp.MustCompile(`^([0-9]+(?:\.[0-9]+)?)d(.*)$`)
 
 // ParseDuration parses durations like "25s", "1h30m" and "2d12h": Go's syntax, with optional days in front. Negative
 // durations are refused.
@@ -141,24 +150,27 @@ func ParseDuration(in string) (time.Duration, error) {
 	const hint = "write 30s, 5m, 1h30m or 2d"
 	rest := in
 	total := 0.0
-	if m := days.FindStringSubmatch(in); m != nil {
+	if m := daysPattern.FindStringSubmatch(in); m != nil {
 		n, err := strconv.ParseFloat(m[1], 64)
 		if err != nil {
-			return 0, Bad(hint, "%q is not a duration", in)
+			return 0, InvalidValuef(hint, "%q is not a duration", in)
 		}
 		total, rest = n*float64(24*time.Hour), cmp.Or(m[2], "0s")
 	}
+
 	d, err := time.ParseDuration(rest)
 	switch {
 	case err != nil && isNumber(rest):
-		return 0, Bad(fmt.Sprintf("write %ss, or another of ms, s, m, h, d", rest), "the duration %s has no unit", rest)
+		return 0, InvalidValuef(fmt.Sprintf("write %ss, or another of ms, s, m, h, d", rest),
+			"the duration %s has no unit", rest)
 	case err != nil:
-		return 0, Bad(hint, "%q is not a duration", in)
+		return 0, InvalidValuef(hint, "%q is not a duration", in)
 	case d < 0:
-		return 0, Bad("write a positive one", "the duration %s is negative", in)
+		return 0, InvalidValuef("write a positive one", "the duration %s is negative", in)
 	case total+float64(d) >= math.MaxInt64:
-		return 0, Bad("at most about 106751d", "the duration %s is too long", in)
+		return 0, InvalidValuef("at most about 106751d", "the duration %s is too long", in)
 	}
+
 	return time.Duration(total) + d, nil
 }
 
@@ -168,27 +180,29 @@ func isNumber(s string) bool {
 }
 
 var (
-	sizes = regexp.MustCompile(`^([0-9]+)\s*([A-Za-z]*)$`)
-	units = map[string]int64{"": 1, "B": 1, "KiB": 1 << 10, "MiB": 1 << 20, "GiB": 1 << 30}
+	sizePattern = regexp.MustCompile(`^([0-9]+)\s*([A-Za-z]*)$`)
+	units       = map[string]int64{"": 1, "B": 1, "KiB": 1 << 10, "MiB": 1 << 20, "GiB": 1 << 30}
 )
 
 // ParseSize parses a number of bytes: "65536", "64KiB", "100MiB", "1GiB".
 func ParseSize(in string) (int64, error) {
-	m := sizes.FindStringSubmatch(in)
+	m := sizePattern.FindStringSubmatch(in)
 	if m == nil {
-		return 0, Bad("write bytes, or a whole number of KiB, MiB or GiB", "%q is not a size", in)
+		return 0, InvalidValuef("write bytes, or a whole number of KiB, MiB or GiB", "%q is not a size", in)
 	}
+
 	unit, ok := units[m[2]]
 	if !ok {
 		hint := "write bytes, KiB, MiB or GiB"
 		if meant := strings.ToUpper(m[2][:1]) + "iB"; units[meant] > 0 {
 			hint = fmt.Sprintf("write %s%s; 1%s is %d bytes", m[1], meant, meant, units[meant])
 		}
-		return 0, Bad(hint, "the size %s has the unit %s", in, m[2])
+		return 0, InvalidValuef(hint, "the size %s has the unit %s", in, m[2])
 	}
+
 	n, err := strconv.ParseInt(m[1], 10, 64)
 	if err != nil || n > math.MaxInt64/unit {
-		return 0, Bad("at most 8388607 GiB", "the size %s is too large", in)
+		return 0, InvalidValuef("at most 8388607 GiB", "the size %s is too large", in)
 	}
 	return n * unit, nil
 }
@@ -225,7 +239,7 @@ func (p *Port) UnmarshalText(b []byte) error {
 		return err
 	}
 	if n < 1 || n > 65535 {
-		return Bad("write 1 to 65535", "the port %s is out of range", b)
+		return InvalidValuef("write 1 to 65535", "the port %s is out of range", b)
 	}
 	*p = Port(n)
 	return nil

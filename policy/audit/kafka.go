@@ -50,13 +50,13 @@ func (s *Sink) checkKafkaFields() error {
 	const example = "write {type: kafka, topic: ackproxy.audit}"
 	switch err := audittopic.CheckName(s.Topic); {
 	case s.Path != "":
-		return settings.Bad(example, "a kafka sink has no path")
+		return settings.InvalidValuef(example, "a kafka sink has no path")
 	case s.Topic == "":
-		return settings.Bad(example, "the kafka sink has no topic")
+		return settings.InvalidValuef(example, "the kafka sink has no topic")
 	case err != nil:
-		return settings.Bad(example, "%v", err)
+		return settings.InvalidValuef(example, "%v", err)
 	case s.Linger < 0 || s.Linger > audittopic.HeartbeatEvery:
-		return settings.Bad("write linger: 1s", "linger can be at most %v", audittopic.HeartbeatEvery)
+		return settings.InvalidValuef("write linger: 1s", "linger can be at most %v", audittopic.HeartbeatEvery)
 	}
 
 	return nil

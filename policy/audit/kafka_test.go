@@ -197,7 +197,7 @@ func verifiable(t *testing.T, lines []string, conn string) (n int) {
 	}
 
 	for _, l := range lines {
-		if !auditdigest.In([]byte(l)) {
+		if !auditdigest.HasDigest([]byte(l)) {
 			continue
 		}
 

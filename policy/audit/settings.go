@@ -51,11 +51,11 @@ func (s *Sink) UnmarshalText(b []byte) error {
 
 	err := next.checkFields()
 	if err == nil && (next.String() != string(b) || kind == Writer) {
-		err = settings.Bad("", "%q is no sink", b)
+		err = settings.InvalidValuef("", "%q is no sink", b)
 	}
 	if err != nil {
 		problem, _ := settings.Explain(err)
-		return settings.Bad("write stdout, file:PATH, kafka:TOPIC or none", "%s", problem)
+		return settings.InvalidValuef("write stdout, file:PATH, kafka:TOPIC or none", "%s", problem)
 	}
 
 	*s = next
@@ -74,22 +74,22 @@ func (s *Sink) Validate(errs *settings.Mistakes, key string) {
 func (s *Sink) checkFields() error {
 	switch {
 	case s.Type == "":
-		return settings.Bad("write {type: stdout} or {type: file, path: …}", "the sink has no type")
+		return settings.InvalidValuef("write {type: stdout} or {type: file, path: …}", "the sink has no type")
 	case s.Type == File && s.Path == "":
-		return settings.Bad("write {type: file, path: /var/log/ackproxy/audit.jsonl}", "the file sink has no path")
+		return settings.InvalidValuef("write {type: file, path: /var/log/ackproxy/audit.jsonl}", "the file sink has no path")
 	case s.Type == Stdout && s.Path != "":
-		return settings.Bad("write {type: stdout}, or {type: file, path: …}", "stdout has no path")
+		return settings.InvalidValuef("write {type: stdout}, or {type: file, path: …}", "stdout has no path")
 	case s.Type != File && s.Rotate != nil:
-		return settings.Bad("remove rotate", "only a file sink rotates")
+		return settings.InvalidValuef("remove rotate", "only a file sink rotates")
 	case s.Rotate != nil && s.Rotate.MaxTotal != 0 && s.Rotate.MaxTotal < 1<<20:
-		return settings.Bad("write a size such as 1GiB", "a log cannot be limited to less than 1MiB")
+		return settings.InvalidValuef("write a size such as 1GiB", "a log cannot be limited to less than 1MiB")
 	case s.Type == Kafka:
 		return s.checkKafkaFields()
 	case s.Topic != "" || s.Cluster != nil || s.Create != nil || s.Linger != 0 || s.FlushTimeout != 0:
-		return settings.Bad("remove them, or write type: kafka",
+		return settings.InvalidValuef("remove them, or write type: kafka",
 			"only a kafka sink has topic, cluster, create, linger and flush_timeout")
 	case s.Type == Writer && s.W == nil:
-		return settings.Bad("", "the sink has no writer")
+		return settings.InvalidValuef("", "the sink has no writer")
 	case s.Type == None || s.Type == Writer:
 		return nil
 	}
@@ -111,14 +111,14 @@ func CheckSinks(sinks []Sink) error {
 		switch {
 		case err != nil:
 		case s.Type == None && len(sinks) > 1:
-			err = settings.Bad("give none alone, or leave it out", "none cannot be combined with other sinks")
+			err = settings.InvalidValuef("give none alone, or leave it out", "none cannot be combined with other sinks")
 		case s.Type != Writer && taken[s.String()]:
-			err = settings.Bad("give each sink its own destination", "two sinks write to %s", s)
+			err = settings.InvalidValuef("give each sink its own destination", "two sinks write to %s", s)
 		}
 
 		taken[s.String()] = true
 		if err != nil {
-			errs = append(errs, settings.Below(fmt.Sprintf("[%d]", i), err))
+			errs = append(errs, settings.PrefixErrorKey(fmt.Sprintf("[%d]", i), err))
 		}
 	}
 

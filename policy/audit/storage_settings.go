@@ -41,8 +41,8 @@ type Digest struct {
 // Check returns an error, a *policy.ConfigError, if the key cannot be used.
 func (d Digest) Check() error {
 	if _, err := d.loadSigningKey(); err != nil {
-		return settings.Below("key_file",
-			settings.Bad("create a key with openssl genpkey -algorithm ed25519, or remove the setting", "%v", err))
+		return settings.PrefixErrorKey("key_file",
+			settings.InvalidValuef("create a key with openssl genpkey -algorithm ed25519, or remove the setting", "%v", err))
 	}
 	return nil
 }

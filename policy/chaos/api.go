@@ -50,7 +50,7 @@ func (a *API) UnmarshalText(b []byte) error {
 			continue
 		}
 		if api == otherAPIs+API(codec.KeyAddRaftVoter) {
-			return settings.Bad("write another API",
+			return settings.InvalidValuef("write another API",
 				"AddRaftVoter gets no faults, because its key may also carry acknowledgements")
 		}
 		*a = api
@@ -58,7 +58,7 @@ func (a *API) UnmarshalText(b []byte) error {
 	}
 
 	near, _ := settings.Closest(string(b), known)
-	return settings.Bad("the nearest is "+near, "Kafka has no API %q", b)
+	return settings.InvalidValuef("the nearest is "+near, "Kafka has no API %q", b)
 }
 
 // apiTraits describes an API outside share groups.

@@ -43,11 +43,11 @@ func (e *errorCode) UnmarshalText(b []byte) error {
 			known = append(known, c.Name)
 		}
 		near, _ := settings.Closest(name, known)
-		return settings.Bad("the nearest possible error is "+near, "Kafka has no error %q", b)
+		return settings.InvalidValuef("the nearest possible error is "+near, "Kafka has no error %q", b)
 	}
 
 	if code == 0 {
-		return settings.Bad("write an error, as in INVALID_RECORD_STATE",
+		return settings.InvalidValuef("write an error, as in INVALID_RECORD_STATE",
 			"a rule cannot fake success, because the client would forget the record")
 	}
 

@@ -104,7 +104,7 @@ func (b *interceptionBuilder) isTargetProtected(t policy.Target) bool {
 
 func (m *Match) matchesTarget(t policy.Target) bool {
 	s := m.toSelector()
-	return pattern.FitsAny(m.Group, t.Group) && s.MatchesPartition(t.Partition) && s.MatchesTopic(t.Topic, t.TopicID)
+	return pattern.MatchesAny(m.Group, t.Group) && s.MatchesPartition(t.Partition) && s.MatchesTopic(t.Topic, t.TopicID)
 }
 
 // failMatchingTargets makes the matching targets fail. The others are not affected, unless the rule has a delay.

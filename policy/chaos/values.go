@@ -19,7 +19,7 @@ func (p *period) UnmarshalText(b []byte) error {
 	p.from, errs[0] = settings.ParseDuration(strings.TrimSpace(from))
 	p.to, errs[1] = settings.ParseDuration(strings.TrimSpace(to))
 	if !two || cmp.Or(errs[0], errs[1]) != nil || p.to <= p.from {
-		return settings.Bad("write 10s..5m", "%q is not a time from one duration to a longer one", b)
+		return settings.InvalidValuef("write 10s..5m", "%q is not a time from one duration to a longer one", b)
 	}
 	return nil
 }
@@ -31,7 +31,7 @@ type chance float64
 func (c *chance) UnmarshalText(b []byte) error {
 	f, err := strconv.ParseFloat(string(b), 64)
 	if err != nil || !(f > 0 && f <= 1) {
-		return settings.Bad("write 0.05 for one in twenty", "%q is not a probability above 0 and up to 1", b)
+		return settings.InvalidValuef("write 0.05 for one in twenty", "%q is not a probability above 0 and up to 1", b)
 	}
 	*c = chance(f)
 	return nil

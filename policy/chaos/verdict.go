@@ -23,13 +23,13 @@ type faultBuilder struct {
 func (b *faultBuilder) isClientProtected() bool {
 	return b.isGroupProtected(string(b.request.GroupID)) || slices.ContainsFunc(b.policy.protect, func(p Protect) bool {
 		// as brokers call it
-		return p.Principals != nil && pattern.FitsAny(p.Principals, cmp.Or(b.request.Principal.Name, "User:ANONYMOUS"))
+		return p.Principals != nil && pattern.MatchesAny(p.Principals, cmp.Or(b.request.Principal.Name, "User:ANONYMOUS"))
 	})
 }
 
 func (b *faultBuilder) isGroupProtected(name string) bool {
 	return slices.ContainsFunc(b.policy.protect, func(p Protect) bool {
-		return p.Groups != nil && pattern.FitsAny(p.Groups, name)
+		return p.Groups != nil && pattern.MatchesAny(p.Groups, name)
 	})
 }
 
@@ -37,7 +37,7 @@ func (b *faultBuilder) isGroupProtected(name string) bool {
 // may be any topic.
 func (b *faultBuilder) isTopicProtected(name string) bool {
 	for i := range b.policy.protect {
-		if topics := b.policy.protect[i].Topics; topics != nil && (name == "" || pattern.FitsAny(topics, name)) {
+		if topics := b.policy.protect[i].Topics; topics != nil && (name == "" || pattern.MatchesAny(topics, name)) {
 			return true
 		}
 	}

@@ -93,7 +93,7 @@ func (o *onlineChecker) connectAndCheck(ctx context.Context, key string, c *Clus
 		o.client, err = kgo.NewClient(opts...)
 	}
 	if err != nil {
-		o.errs = append(o.errs, settings.Below(key, err))
+		o.errs = append(o.errs, settings.PrefixErrorKey(key, err))
 		return
 	}
 	defer o.client.Close()

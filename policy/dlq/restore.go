@@ -34,7 +34,7 @@ func (r payloadRestorer) Restore(ctx context.Context, spooled *letter.Record) (*
 	ctx, cancel := kafkaclient.WithAttemptTimeout(ctx, r.client, attemptTimeout)
 	defer cancel()
 
-	r.policy.sourceUrgency.Demand()
+	r.policy.sourceUrgency.RetryNow()
 
 	info, _ := letter.Read(spooled.Headers)
 	reader := r.policy.source.Reader(info.TopicID, info.Partition)

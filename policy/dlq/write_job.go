@@ -255,7 +255,7 @@ func (w *writeJob) waitForMemory(ctx context.Context, it *item, size int64) (use
 func (w *writeJob) buildRecord(ctx context.Context, it *item, src *recordSource) bool {
 	deadLetter := src.newLetter(it)
 	if deadLetter.Topic == "" {
-		w.policy.sourceUrgency.DemandDuring(ctx)
+		w.policy.sourceUrgency.RetryNowDuring(ctx)
 		deadLetter.Topic = src.reader.Name(ctx)
 	}
 	if text, ok := w.policy.reasons.lookupReason(deadLetter); ok {

@@ -10,11 +10,11 @@ func (m *Match) matchesEveryClient() bool {
 }
 
 func (m *Match) matchesClient(c *policy.Client) bool {
-	if !pattern.FitsAny(m.Principal, c.Principal.Name) || !pattern.FitsAny(m.ClientID, c.ClientID) {
+	if !pattern.MatchesAny(m.Principal, c.Principal.Name) || !pattern.MatchesAny(m.ClientID, c.ClientID) {
 		return false
 	}
 	if m.Listener == nil && m.Client == nil {
 		return true
 	}
-	return c.Conn != nil && pattern.FitsAny(m.Listener, c.Conn.Listener) && pattern.Within(m.Client, c.Conn.Client)
+	return c.Conn != nil && pattern.MatchesAny(m.Listener, c.Conn.Listener) && pattern.Within(m.Client, c.Conn.Client)
 }

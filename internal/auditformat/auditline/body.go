@@ -16,20 +16,21 @@ type Target struct {
 
 // Target returns the partition that a line is about. ok is false if it is about none.
 func (l *Line) Target() (t Target, ok bool) {
-	for key, value := range members(container(l.rest, `"target":`, '{')) {
+	for key, value := range objectFields(findArrayOrObjectByKey(l.rest, `"target":`, '{')) {
 		switch string(key) {
 		case "group":
-			t.Group = content(value)
+			t.Group = stripQuotes(value)
 		case "topic":
-			t.Topic = content(value)
+			t.Topic = stripQuotes(value)
 		case "topic_id":
-			t.TopicID = content(value)
+			t.TopicID = stripQuotes(value)
 		case "partition":
 			var partition int64
-			partition, _, ok = integer(value)
+			partition, _, ok = parseLeadingInt(value)
 			t.Partition = int32(partition)
 		}
 	}
+
 	return t, ok
 }
 
@@ -47,11 +48,13 @@ func (l *Line) Ranges() iter.Seq[Range] {
 			if key < 0 {
 				return
 			}
+
 			// A range has no objects inside, and no texts of clients.
 			begin := bytes.LastIndexByte(rest[:key], '{')
 			isListElement := begin > 0 && (rest[begin-1] == '[' || rest[begin-1] == ',')
+
 			isRange := isListElement && rest[key-1] == '"'
-			if isRange && !yield(readRange(rest[begin:])) {
+			if isRange && !yield(parseOffsetRange(rest[begin:])) {
 				return
 			}
 			rest = rest[key+1:]
@@ -59,13 +62,13 @@ func (l *Line) Ranges() iter.Seq[Range] {
 	}
 }
 
-func readRange(object []byte) (r Range) {
-	for key, value := range members(object) {
+func parseOffsetRange(object []byte) (r Range) {
+	for key, value := range objectFields(object) {
 		switch string(key) {
 		case "first":
-			r.First = offset(value)
+			r.First = parseOffset(value)
 		case "last":
-			r.Last = offset(value)
+			r.Last = parseOffset(value)
 		case "count":
 			r.Delivered = true
 		}
@@ -73,10 +76,10 @@ func readRange(object []byte) (r Range) {
 	return r
 }
 
-// offset reads an offset. Those above 2^53 are in quotes.
-func offset(value []byte) int64 {
-	value, _ = cut(value, `"`)
-	n, _, _ := integer(value)
+// parseOffset reads an offset. Those above 2^53 are in quotes.
+func parseOffset(value []byte) int64 {
+	value, _ = cutPrefix(value, `"`)
+	n, _, _ := parseLeadingInt(value)
 	return n
 }
 
@@ -84,41 +87,45 @@ func offset(value []byte) int64 {
 func (l *Line) HighestCount() int {
 	const key = `"count":`
 	highest := int64(0)
+
 	// Counts stand only in lists, and one rare byte is found much faster than a key.
 	for rest := l.rest; ; {
-		rest = container(rest, `":`, '[')
+		rest = findArrayOrObjectByKey(rest, `":`, '[')
 		end := bytes.IndexByte(rest, ']')
 		if end < 0 {
 			return int(min(highest, math.MaxInt32))
 		}
+
 		for list := rest[:end]; ; {
 			at := bytes.Index(list, []byte(key[1:]))
 			if at < 0 {
 				break
 			}
-			count, after, _ := integer(list[at+len(key)-1:])
+			count, after, _ := parseLeadingInt(list[at+len(key)-1:])
 			if at > 0 && list[at-1] == '"' {
 				highest = max(highest, count)
 			}
 			list = after
 		}
+
 		rest = rest[end:]
 	}
 }
 
-// Confirmed reports whether the broker has confirmed more ranges than those that are marked as delivered: the line is no
-// acknowledgement, the broker has accepted it, or the line lists only some of its deliveries.
-func (l *Line) Confirmed() bool {
-	if container(l.rest, `"delivery":`, '[') == nil {
+// IsConfirmed reports whether the broker has confirmed more ranges than those that are marked as delivered: the line is
+// no acknowledgement, the broker has accepted it, or the line lists only some of its deliveries.
+func (l *Line) IsConfirmed() bool {
+	if findArrayOrObjectByKey(l.rest, `"delivery":`, '[') == nil {
 		return true
 	}
-	state := member(container(l.rest, `"verdict":`, '{'), "state")
-	return string(content(state)) == event.VerdictAccepted || bytes.Contains(l.rest, []byte(`"delivery_omitted":`))
+	state := objectFieldValue(findArrayOrObjectByKey(l.rest, `"verdict":`, '{'), "state")
+	return string(stripQuotes(state)) == event.VerdictAccepted || bytes.Contains(l.rest, []byte(`"delivery_omitted":`))
 }
 
-// Unanswered reports whether a line is an acknowledgement whose verdict is not known.
-func (l *Line) Unanswered() bool {
-	return string(l.Type) == event.TypeAck && bytes.Contains(l.rest, []byte(`"verdict":{"state":"`+event.VerdictUnknown+`"`))
+// IsUnansweredAck reports whether a line is an acknowledgement whose verdict is not known.
+func (l *Line) IsUnansweredAck() bool {
+	return string(l.Type) == event.TypeAck &&
+		bytes.Contains(l.rest, []byte(`"verdict":{"state":"`+event.VerdictUnknown+`"`))
 }
 
 // HasDelivery reports whether lease.ranges or ack.delivery has an element.
@@ -131,15 +138,18 @@ func (l *Line) HasDelivery() bool {
 	default:
 		return false
 	}
-	return bytes.HasPrefix(container(l.rest, key, '['), []byte("[{"))
+	return bytes.HasPrefix(findArrayOrObjectByKey(l.rest, key, '['), []byte("[{"))
 }
 
 // HasDeadLetters reports whether a line has the field dead_letters.
-func (l *Line) HasDeadLetters() bool { return container(l.rest, `"dead_letters":`, '[') != nil }
+func (l *Line) HasDeadLetters() bool {
+	return findArrayOrObjectByKey(l.rest, `"dead_letters":`, '[') != nil
+}
 
-// TargetText returns the object "target" without reading its fields, or nil if that is not possible. Lines with the same text have the same Target.
+// TargetText returns the object "target" without reading its fields, or nil if that is not possible. Lines with the
+// same text have the same Target.
 func (l *Line) TargetText() []byte {
-	target := container(l.rest, `"target":`, '{')
+	target := findArrayOrObjectByKey(l.rest, `"target":`, '{')
 	target = target[:bytes.IndexByte(target, '}')+1]
 	// A brace in a name cannot follow this key, whose quotes would be escaped there.
 	if !bytes.HasSuffix(target[:bytes.LastIndexByte(target, ':')+1], []byte(`,"partition":`)) {

@@ -11,35 +11,46 @@ import (
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
-// DecodeUsual decodes the two events of which a busy log consists: a plain delivery, and an acknowledgement that the broker has accepted. e must be empty, and its strings will point into the text. For all other text, it returns false and leaves e half filled: that needs a JSON decoder, which takes five times as long.
+// DecodeUsual decodes the two events of which a busy log consists: a plain delivery, and an acknowledgement that the
+// broker has accepted. e must be empty, and its strings will point into the text. For all other text, it returns false
+// and leaves e half filled: that needs a JSON decoder, which takes five times as long.
 func DecodeUsual(text []byte, e *event.Event) bool {
 	text = bytes.TrimSuffix(text, []byte("\n"))
 	if !ascii.ValidPrint(text) || bytes.IndexByte(text, '\\') >= 0 {
 		return false
 	}
+
 	d := decoder{rest: text, values: new(optionalValues)}
-	e.V = int(d.int32(`{"v":`))
-	e.Type = d.string(`,"type":`)
-	e.ID = d.string(`,"id":`)
-	e.Stream.ID = d.string(`,"stream":{"id":`)
-	e.Stream.Seq = uint64(d.natural(`,"seq":`))
+	e.V = int(d.readInt32(`{"v":`))
+	e.Type = d.readString(`,"type":`)
+	e.ID = d.readString(`,"id":`)
+	e.Stream.ID = d.readString(`,"stream":{"id":`)
+	e.Stream.Seq = uint64(d.readNonNegativeInt(`,"seq":`))
+
 	switch e.Type {
 	case event.TypeAcquire:
-		e.Time.Event = store(&d.values.time, d.time(`},"time":{"event":`))
-		d.parties(e)
-		d.lease(&e.Lease)
+		e.Time.Event = storeAndReturnPointer(&d.values.time, d.readTime(`},"time":{"event":`))
+		d.decodeProxyActorTarget(e)
+		d.decodeLease(&e.Lease)
 	case event.TypeAck:
-		e.Time.Request = d.time(`},"time":{"request":`)
-		e.Time.Reply = store(&d.values.time, d.time(`,"reply":`))
-		e.Time.TookMs = store(&d.values.tookMs, d.millis(`,"took_ms":`))
-		d.parties(e)
-		d.request(&e.Request)
-		d.ack(&e.Ack)
-		d.expect(`,"verdict":{"state":"accepted","scope":"partition","answered_by":"broker","error_code":0,"error_name":"NONE","error_message":null},"anomalies":[]`)
-		e.Verdict = event.Verdict{State: event.VerdictAccepted, Scope: "partition", AnsweredBy: "broker", ErrorCode: &d.values.errorCode, ErrorName: "NONE"}
+		e.Time.Request = d.readTime(`},"time":{"request":`)
+		e.Time.Reply = storeAndReturnPointer(&d.values.time, d.readTime(`,"reply":`))
+		e.Time.TookMs = storeAndReturnPointer(&d.values.tookMs, d.readMillis(`,"took_ms":`))
+		d.decodeProxyActorTarget(e)
+		d.decodeRequest(&e.Request)
+		d.decodeAck(&e.Ack)
+		d.expectLiteral(`,"verdict":{"state":"accepted","scope":"partition","answered_by":"broker","error_code":0,"error_name":"NONE","error_message":null},"anomalies":[]`)
+		e.Verdict = event.Verdict{
+			State:      event.VerdictAccepted,
+			Scope:      "partition",
+			AnsweredBy: "broker",
+			ErrorCode:  &d.values.errorCode,
+			ErrorName:  "NONE",
+		}
 	default:
 		return false
 	}
+
 	return string(d.rest) == "}"
 }
 
@@ -52,9 +63,9 @@ type optionalValues struct {
 	errorCode              int16
 }
 
-func store[T any](place *T, value T) *T {
-	*place = value
-	return place
+func storeAndReturnPointer[T any](dst *T, value T) *T {
+	*dst = value
+	return dst
 }
 
 // decoder reads fields in a fixed order. The method for a value takes the text that must come before it.
@@ -63,163 +74,173 @@ type decoder struct {
 	values *optionalValues
 }
 
-func (d *decoder) parties(e *event.Event) {
-	e.Proxy.Instance = d.string(`},"proxy":{"instance":`)
-	e.Proxy.Version = d.string(`,"version":`)
-	e.Proxy.Listener = d.string(`,"listener":`)
+func (d *decoder) decodeProxyActorTarget(e *event.Event) {
+	e.Proxy.Instance = d.readString(`},"proxy":{"instance":`)
+	e.Proxy.Version = d.readString(`,"version":`)
+	e.Proxy.Listener = d.readString(`,"listener":`)
 
 	actor := &e.Actor
-	actor.Principal = d.string(`},"actor":{"principal":`)
-	actor.PrincipalSource = d.string(`,"principal_source":`)
-	if d.accept(`,"principal_claim":`) {
-		actor.PrincipalClaim = d.string("")
+	actor.Principal = d.readString(`},"actor":{"principal":`)
+	actor.PrincipalSource = d.readString(`,"principal_source":`)
+
+	if d.skipIfNext(`,"principal_claim":`) {
+		actor.PrincipalClaim = d.readString("")
 	}
-	actor.VerifiedBy = d.string(`,"verified_by":`)
-	actor.Address = d.string(`,"address":`)
-	actor.AddressSource = d.string(`,"address_source":`)
-	d.expect(`,"claimed":{"client_id":`)
-	if !d.accept("null") {
-		actor.Claimed.ClientID = store(&d.values.clientID, d.string(""))
+
+	actor.VerifiedBy = d.readString(`,"verified_by":`)
+	actor.Address = d.readString(`,"address":`)
+	actor.AddressSource = d.readString(`,"address_source":`)
+	d.expectLiteral(`,"claimed":{"client_id":`)
+
+	if !d.skipIfNext("null") {
+		actor.Claimed.ClientID = storeAndReturnPointer(&d.values.clientID, d.readString(""))
 	}
-	actor.Claimed.Software = d.string(`,"software":`)
-	actor.MemberID = d.string(`},"member_id":`)
+
+	actor.Claimed.Software = d.readString(`,"software":`)
+	actor.MemberID = d.readString(`},"member_id":`)
 
 	target := &e.Target
-	target.BrokerID = store(&d.values.brokerID, d.int32(`},"target":{"broker_id":`))
-	target.Upstream = d.string(`,"upstream":`)
-	target.Group = d.string(`,"group":`)
-	target.Topic = d.string(`,"topic":`)
-	target.TopicID = d.string(`,"topic_id":`)
-	target.TopicNameFrom = d.string(`,"topic_name_from":`)
-	target.Partition = d.int32(`,"partition":`)
-	d.expect("}")
+	target.BrokerID = storeAndReturnPointer(&d.values.brokerID, d.readInt32(`},"target":{"broker_id":`))
+	target.Upstream = d.readString(`,"upstream":`)
+	target.Group = d.readString(`,"group":`)
+	target.Topic = d.readString(`,"topic":`)
+	target.TopicID = d.readString(`,"topic_id":`)
+	target.TopicNameFrom = d.readString(`,"topic_name_from":`)
+	target.Partition = d.readInt32(`,"partition":`)
+	d.expectLiteral("}")
 }
 
-func (d *decoder) lease(l *event.Lease) {
-	l.Connection = d.string(`,"lease":{"connection":`)
-	d.expect(`,"ranges":[`)
-	for more := true; more; more = d.accept("},") {
-		l.Ranges = append(l.Ranges, d.delivery())
+func (d *decoder) decodeLease(l *event.Lease) {
+	l.Connection = d.readString(`,"lease":{"connection":`)
+	d.expectLiteral(`,"ranges":[`)
+	for more := true; more; more = d.skipIfNext("},") {
+		l.Ranges = append(l.Ranges, d.decodeDelivery())
 	}
-	l.Records = event.Offset(d.natural(`}],"records":`))
-	l.LockTimeoutMs = d.natural(`,"lock_timeout_ms":`)
-	d.expect("}")
+	l.Records = event.Offset(d.readNonNegativeInt(`}],"records":`))
+	l.LockTimeoutMs = d.readNonNegativeInt(`,"lock_timeout_ms":`)
+	d.expectLiteral("}")
 }
 
-func (d *decoder) delivery() (r event.Delivery) {
-	r.First = event.Offset(d.natural(`{"first":`))
-	r.Last = event.Offset(d.natural(`,"last":`))
-	r.Count = int(d.int32(`,"count":`))
+func (d *decoder) decodeDelivery() (r event.Delivery) {
+	r.First = event.Offset(d.readNonNegativeInt(`{"first":`))
+	r.Last = event.Offset(d.readNonNegativeInt(`,"last":`))
+	r.Count = int(d.readInt32(`,"count":`))
 	return r
 }
 
-func (d *decoder) request(r *event.Request) {
-	r.API = d.string(`,"request":{"api":`)
-	r.Carrier = d.string(`,"carrier":`)
-	r.APIKey = narrow[int16](d, d.natural(`,"api_key":`))
-	r.APIVersion = narrow[int16](d, d.natural(`,"api_version":`))
-	r.CorrelationID = d.int32(`,"correlation_id":`)
-	r.Connection = d.string(`,"connection":`)
-	r.SessionEpoch = store(&d.values.sessionEpoch, d.int32(`,"session_epoch":`))
-	r.Decode = d.string(`,"closes_session":false,"renew_ack":false,"decode":`)
-	d.expect("}")
+func (d *decoder) decodeRequest(r *event.Request) {
+	r.API = d.readString(`,"request":{"api":`)
+	r.Carrier = d.readString(`,"carrier":`)
+	r.APIKey = narrowIntOrFail[int16](d, d.readNonNegativeInt(`,"api_key":`))
+	r.APIVersion = narrowIntOrFail[int16](d, d.readNonNegativeInt(`,"api_version":`))
+	r.CorrelationID = d.readInt32(`,"correlation_id":`)
+	r.Connection = d.readString(`,"connection":`)
+	r.SessionEpoch = storeAndReturnPointer(&d.values.sessionEpoch, d.readInt32(`,"session_epoch":`))
+	r.Decode = d.readString(`,"closes_session":false,"renew_ack":false,"decode":`)
+	d.expectLiteral("}")
 }
 
-func (d *decoder) ack(a *event.Ack) {
-	a.Mode = d.string(`,"ack":{"mode":`)
-	d.expect(`,"delivery":[`)
-	for more := true; more; more = d.accept("},") {
-		r := d.delivery()
-		r.Acquired = d.time(`,"acquired":`)
-		r.HeldMs = d.millis(`,"held_ms":`)
-		lock := d.millis(`,"lock_ms":`)
+func (d *decoder) decodeAck(a *event.Ack) {
+	a.Mode = d.readString(`,"ack":{"mode":`)
+	d.expectLiteral(`,"delivery":[`)
+	for more := true; more; more = d.skipIfNext("},") {
+		r := d.decodeDelivery()
+		r.Acquired = d.readTime(`,"acquired":`)
+		r.HeldMs = d.readMillis(`,"held_ms":`)
+		lock := d.readMillis(`,"lock_ms":`)
 		r.LockMs = &lock
 		a.Delivery = append(a.Delivery, r)
 	}
-	d.expect(`}],"asked":[`)
-	for more := true; more; more = d.accept("},") {
+
+	d.expectLiteral(`}],"asked":[`)
+	for more := true; more; more = d.skipIfNext("},") {
 		var r event.Range
-		r.First = event.Offset(d.natural(`{"first":`))
-		r.Last = event.Offset(d.natural(`,"last":`))
-		r.Type = d.string(`,"type":`)
+		r.First = event.Offset(d.readNonNegativeInt(`{"first":`))
+		r.Last = event.Offset(d.readNonNegativeInt(`,"last":`))
+		r.Type = d.readString(`,"type":`)
 		a.Asked = append(a.Asked, r)
 	}
+
 	a.Forwarded.Same = true
-	a.Records = event.Offset(d.natural(`}],"forwarded":"same","records":`))
-	if d.accept(`,"lock_timeout_ms":`) {
-		a.LockTimeoutMs = d.int32("")
+	a.Records = event.Offset(d.readNonNegativeInt(`}],"forwarded":"same","records":`))
+	if d.skipIfNext(`,"lock_timeout_ms":`) {
+		a.LockTimeoutMs = d.readInt32("")
 	}
-	d.expect("}")
+	d.expectLiteral("}")
 }
 
-// accept skips a text, if it comes next.
-func (d *decoder) accept(text string) (ok bool) {
-	d.rest, ok = cut(d.rest, text)
+// skipIfNext skips a text, if it comes next.
+func (d *decoder) skipIfNext(text string) (ok bool) {
+	d.rest, ok = cutPrefix(d.rest, text)
 	return ok
 }
 
-func (d *decoder) expect(text string) { d.require(d.accept(text)) }
+func (d *decoder) expectLiteral(text string) { d.failUnless(d.skipIfNext(text)) }
 
-func (d *decoder) require(ok bool) {
+func (d *decoder) failUnless(ok bool) {
 	if !ok {
 		d.rest = nil
 	}
 }
 
-// content returns what is between the quotes of a string, and nil for null.
-func (d *decoder) content(before string) []byte {
-	d.expect(before)
-	if !d.accept(`"`) {
-		d.expect("null")
+// readStringBytes returns what is between the quotes of a string, and nil for null.
+func (d *decoder) readStringBytes(prefix string) []byte {
+	d.expectLiteral(prefix)
+	if !d.skipIfNext(`"`) {
+		d.expectLiteral("null")
 		return nil
 	}
+
 	length := bytes.IndexByte(d.rest, '"')
 	if length < 0 {
 		d.rest = nil
 		return nil
 	}
+
 	content := d.rest[:length]
 	d.rest = d.rest[length+1:]
 	return content
 }
 
-func (d *decoder) string(before string) string {
-	content := d.content(before)
+func (d *decoder) readString(prefix string) string {
+	content := d.readStringBytes(prefix)
 	return unsafe.String(unsafe.SliceData(content), len(content))
 }
 
-func (d *decoder) time(before string) (at time.Time) {
-	err := at.UnmarshalText(d.content(before))
-	d.require(err == nil)
+func (d *decoder) readTime(prefix string) (at time.Time) {
+	err := at.UnmarshalText(d.readStringBytes(prefix))
+	d.failUnless(err == nil)
 	return at
 }
 
-// natural reads an integer without a sign.
-func (d *decoder) natural(before string) int64 {
-	d.expect(before)
-	n, rest, ok := integer(d.rest)
+// readNonNegativeInt reads an integer without a sign.
+func (d *decoder) readNonNegativeInt(prefix string) int64 {
+	d.expectLiteral(prefix)
+	n, rest, ok := parseLeadingInt(d.rest)
 	digits := d.rest[:len(d.rest)-len(rest)]
 	d.rest = rest
-	hasNoSignOrLeadingZero := len(digits) == 1 || len(digits) > 1 && digits[0] >= '1'
-	d.require(ok && hasNoSignOrLeadingZero)
+	hasNoSignOrLeadingZero := len(digits) == 1 || (len(digits) > 1 && digits[0] >= '1')
+	d.failUnless(ok && hasNoSignOrLeadingZero)
 	return n
 }
 
-func (d *decoder) int32(before string) int32 { return narrow[int32](d, d.natural(before)) }
+func (d *decoder) readInt32(prefix string) int32 {
+	return narrowIntOrFail[int32](d, d.readNonNegativeInt(prefix))
+}
 
-func narrow[T int16 | int32](d *decoder, n int64) T {
-	d.require(int64(T(n)) == n)
+func narrowIntOrFail[T int16 | int32](d *decoder, n int64) T {
+	d.failUnless(int64(T(n)) == n)
 	return T(n)
 }
 
-// millis reads a number with three decimals.
-func (d *decoder) millis(before string) float64 {
+// readMillis reads a number with three decimals.
+func (d *decoder) readMillis(prefix string) float64 {
 	const decimals = 3
-	whole := d.int32(before)
-	d.expect(".")
+	whole := d.readInt32(prefix)
+	d.expectLiteral(".")
 	digits := d.rest[:min(decimals, len(d.rest))]
 	d.rest = d.rest[len(digits):]
 	micros, err := strconv.ParseUint(string(digits), 10, 16)
-	d.require(err == nil)
+	d.failUnless(err == nil)
 	return float64(int64(whole)*1000+int64(micros)) / 1000
 }

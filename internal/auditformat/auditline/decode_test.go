@@ -12,7 +12,8 @@ import (
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
-// DecodeUsual knows the lines of the writer. Whatever it accepts of them or of damaged copies, it reads as encoding/json does.
+// DecodeUsual knows the lines of the writer. Whatever it accepts of them or of damaged copies, it reads as
+// encoding/json does.
 func TestDecodeUsualAgreesWithTheStandardLibrary(t *testing.T) {
 	t.Parallel()
 	decoded := map[string]bool{}
@@ -21,17 +22,21 @@ func TestDecodeUsualAgreesWithTheStandardLibrary(t *testing.T) {
 		if !DecodeUsual(line, &got) {
 			return false
 		}
+
 		want, err := event.Parse(line)
 		if err != nil {
 			t.Fatalf("event.Parse(%s) failed: %v", line, err)
 		}
+
 		want.Anomalies = append([]string(nil), want.Anomalies...)
 		if !reflect.DeepEqual(&got, want) {
 			t.Fatalf("%s:\n got %+v\nwant %+v", line, &got, want)
 		}
+
 		decoded[got.Type] = true
 		return true
 	}
+
 	rng := rand.New(rand.NewPCG(1, 1))
 	damage := []string{"", "0", "-", "99999999999", "e", ".", `"`, `\`, ",", "}", " ", "\x00", "é", "null"}
 	files, _ := filepath.Glob("../../../policy/audit/testdata/*.jsonl")
@@ -40,6 +45,7 @@ func TestDecodeUsualAgreesWithTheStandardLibrary(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		for line := range bytes.Lines(text) {
 			if !compare(line) {
 				continue
@@ -50,6 +56,7 @@ func TestDecodeUsualAgreesWithTheStandardLibrary(t *testing.T) {
 			}
 		}
 	}
+
 	if !decoded[event.TypeAcquire] || !decoded[event.TypeAck] {
 		t.Errorf("types that DecodeUsual decoded: got %v, want share.acquire and share.ack", decoded)
 	}

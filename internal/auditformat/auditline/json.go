@@ -8,17 +8,17 @@ import (
 
 // The functions in this file read compact JSON. They take any bytes, and stop where these are no JSON.
 
-// cut returns the text after a prefix, or all of it.
-func cut(text []byte, prefix string) (rest []byte, ok bool) {
+// cutPrefix returns the text after a prefix, or all of it.
+func cutPrefix(text []byte, prefix string) (rest []byte, ok bool) {
 	if len(text) < len(prefix) || string(text[:len(prefix)]) != prefix {
 		return text, false
 	}
 	return text[len(prefix):], true
 }
 
-// integer reads the number at the start of a text.
-func integer(text []byte) (n int64, rest []byte, ok bool) {
-	digits, negative := cut(text, "-")
+// parseLeadingInt reads the number at the start of a text.
+func parseLeadingInt(text []byte) (n int64, rest []byte, ok bool) {
+	digits, negative := cutPrefix(text, "-")
 	length := 0
 	for ; length < len(digits) && '0' <= digits[length] && digits[length] <= '9'; length++ {
 		digit := int64(digits[length] - '0')
@@ -30,24 +30,28 @@ func integer(text []byte) (n int64, rest []byte, ok bool) {
 		}
 		n = n*10 + digit
 	}
+
 	if negative {
 		n = -n
 	}
 	return n, digits[length:], length > 0
 }
 
-// closingQuote returns the position of the quote that ends a string, or -1. The text begins after the opening quote.
-func closingQuote(text []byte) int {
+// indexOfClosingQuote returns the position of the quote that ends a string, or -1. The text begins after the opening
+// quote.
+func indexOfClosingQuote(text []byte) int {
 	for from := 0; ; {
 		next := bytes.IndexByte(text[from:], '"')
 		if next < 0 {
 			return -1
 		}
+
 		at := from + next
 		backslashes := 0
 		for backslashes < at && text[at-backslashes-1] == '\\' {
 			backslashes++
 		}
+
 		if backslashes%2 == 0 {
 			return at
 		}
@@ -55,36 +59,40 @@ func closingQuote(text []byte) int {
 	}
 }
 
-// stringAfter reads a string whose opening quote is the end of a prefix. If there is none, it returns nil and the text.
-func stringAfter(text []byte, prefix string) (content, rest []byte) {
-	inside, ok := cut(text, prefix)
+// cutStringAfterPrefix reads a string whose opening quote is the end of a prefix. If there is none, it returns nil and
+// the text.
+func cutStringAfterPrefix(text []byte, prefix string) (content, rest []byte) {
+	inside, ok := cutPrefix(text, prefix)
 	if !ok {
 		return nil, text
 	}
-	end := closingQuote(inside)
+	end := indexOfClosingQuote(inside)
 	if end < 0 {
 		return nil, text
 	}
 	return inside[:end], inside[end+1:]
 }
 
-// content returns a value without its quotes, or nil if it is no string.
-func content(value []byte) []byte {
+// stripQuotes returns a value without its quotes, or nil if it is no string.
+func stripQuotes(value []byte) []byte {
 	if len(value) < 2 || value[0] != '"' {
 		return nil
 	}
 	return value[1 : len(value)-1]
 }
 
-// findArrayOrObjectByKey finds the first array or object whose key ends with keyEnd, and returns the text from its bracket on, or nil. It searches for the bracket, which is much rarer than the bytes of a key.
-func container(text []byte, keyEnd string, bracket byte) []byte {
+// findArrayOrObjectByKey finds the first array or object whose key ends with keyEnd, and returns the text from its
+// bracket on, or nil. It searches for the bracket, which is much rarer than the bytes of a key.
+func findArrayOrObjectByKey(text []byte, keyEnd string, bracket byte) []byte {
 	for from := 0; ; {
 		next := bytes.IndexByte(text[from:], bracket)
 		if next < 0 {
 			return nil
 		}
+
 		at := from + next
-		// The closing quote of a key follows a letter. A quote in a client's text follows a backslash, or opens a string.
+		// The closing quote of a key follows a letter. A quote in a client's text follows a backslash, or opens a
+		// string.
 		followsKeyEnd := at > len(keyEnd) && string(text[at-len(keyEnd):at]) == keyEnd
 		if followsKeyEnd && 'a' <= text[at-3] && text[at-3] <= 'z' {
 			return text[at:]
@@ -93,13 +101,13 @@ func container(text []byte, keyEnd string, bracket byte) []byte {
 	}
 }
 
-// valueLength returns the length of the value at the start of a text, or -1.
-func valueLength(text []byte) int {
+// jsonValueLength returns the length of the value at the start of a text, or -1.
+func jsonValueLength(text []byte) int {
 	depth := 0
 	for i := 0; i < len(text); i++ {
 		switch text[i] {
 		case '"':
-			end := closingQuote(text[i+1:])
+			end := indexOfClosingQuote(text[i+1:])
 			if end < 0 {
 				return -1
 			}
@@ -117,27 +125,28 @@ func valueLength(text []byte) int {
 			}
 		}
 	}
+
 	return -1
 }
 
-// members returns the keys and values of the object at the start of a text.
-func members(object []byte) iter.Seq2[[]byte, []byte] {
+// objectFields returns the keys and values of the object at the start of a text.
+func objectFields(object []byte) iter.Seq2[[]byte, []byte] {
 	return func(yield func(key, value []byte) bool) {
-		key, rest := stringAfter(object, `{"`)
+		key, rest := cutStringAfterPrefix(object, `{"`)
 		for key != nil && len(rest) > 0 {
 			rest = rest[len(":"):]
-			length := valueLength(rest)
+			length := jsonValueLength(rest)
 			if length < 0 || !yield(key, rest[:length]) {
 				return
 			}
-			key, rest = stringAfter(rest[length:], `,"`)
+			key, rest = cutStringAfterPrefix(rest[length:], `,"`)
 		}
 	}
 }
 
-// member returns a value of the object at the start of a text, or nil.
-func member(object []byte, name string) []byte {
-	for key, value := range members(object) {
+// objectFieldValue returns a value of the object at the start of a text, or nil.
+func objectFieldValue(object []byte, name string) []byte {
+	for key, value := range objectFields(object) {
 		if string(key) == name {
 			return value
 		}

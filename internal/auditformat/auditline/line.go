@@ -1,6 +1,9 @@
-// Package auditline reads fields of an audit event directly from its line of JSON, which is many times faster than event.Parse. It is the only package that knows where a line has its fields. Start with Scan and Line.
+// Package auditline reads fields of an audit event directly from its line of JSON, which is many times faster than
+// event.Parse. It is the only package that knows where a line has its fields. Start with Scan and Line.
 //
-// A line must be compact and begin as ackproxy begins it, with v, type, id, stream and time. InOrder checks that. The other fields may come in any order. They are found by their keys, which no text of a client can imitate, because JSON escapes quotes.
+// A line must be compact and begin as ackproxy begins it, with v, type, id, stream and time. HasCanonicalPrefix checks
+// that. The other fields may come in any order. They are found by their keys, which no text of a client can imitate,
+// because JSON escapes quotes.
 package auditline
 
 import (
@@ -18,8 +21,8 @@ const (
 	// Start is how every line of the current version begins.
 	Start = event.Prefix + `"type":"`
 
-	// maxLine is far above the length of any line that ackproxy writes.
-	maxLine = 64 << 10
+	// maxLineBytes is far above the length of any line that ackproxy writes.
+	maxLineBytes = 64 << 10
 	// An event id is a ULID, which begins with the milliseconds of its time.
 	idLength     = 26
 	idTimeLength = 10
@@ -51,24 +54,28 @@ type Line struct {
 
 // Scan reads the start of a text as far as it has the form of an audit event. The text may be cut off.
 func Scan(text []byte) (l Line) {
-	rest, ok := cut(text, `{"v":`)
+	rest, ok := cutPrefix(text, `{"v":`)
 	if !ok {
 		return l
 	}
-	l.Version, rest, _ = integer(rest)
-	l.Type, rest = stringAfter(rest, `,"type":"`)
+
+	l.Version, rest, _ = parseLeadingInt(rest)
+	l.Type, rest = cutStringAfterPrefix(rest, `,"type":"`)
 	if l.Type == nil {
 		return l
 	}
+
 	l.Control = string(l.Type) == event.TypeControl
-	l.ID, rest = stringAfter(rest, `,"id":"`)
-	l.Stream, rest = stringAfter(rest, `,"stream":{"id":"`)
+	l.ID, rest = cutStringAfterPrefix(rest, `,"id":"`)
+	l.Stream, rest = cutStringAfterPrefix(rest, `,"stream":{"id":"`)
 	l.rest = rest
-	rest, ok = cut(rest, `,"seq":`)
+
+	rest, ok = cutPrefix(rest, `,"seq":`)
 	if !ok || len(l.Stream) == 0 {
 		return l
 	}
-	seq, rest, ok := integer(rest)
+
+	seq, rest, ok := parseLeadingInt(rest)
 	isSeqComplete := len(rest) > 0 && (rest[0] == '}' || rest[0] == ',')
 	if ok && seq >= 0 && isSeqComplete {
 		l.Seq = uint64(seq)
@@ -86,28 +93,29 @@ func Read(text []byte) (Line, Kind) {
 		return l, Newer
 	case l.Version != event.Version || l.Seq == 0:
 		return l, Foreign
-	case len(text) > maxLine || text[len(text)-1] != '}' || bytes.IndexByte(text, '\n') >= 0:
+	case len(text) > maxLineBytes || text[len(text)-1] != '}' || bytes.IndexByte(text, '\n') >= 0:
 		return l, Foreign
 	}
 	return l, Current
 }
 
-// InOrder reports whether a text begins as ackproxy writes it, with a time in UTC. Other audit lines must be written
-// again before they can be scanned.
-func InOrder(text []byte) bool {
+// HasCanonicalPrefix reports whether a text begins as ackproxy writes it, with a time in UTC. Other audit lines must be
+// written again before they can be scanned.
+func HasCanonicalPrefix(text []byte) bool {
 	l := Scan(text)
 	hasHeader := l.Version == event.Version && len(l.ID) == idLength && l.Numbered
 	if !hasHeader || bytes.Contains(l.Stream, []byte(`\/`)) {
 		return false
 	}
-	at := l.timeText()
+	at := l.rawEventTime()
 	if len(at) < len(time.DateTime) || at[len(time.DateOnly)] != 'T' || at[len(at)-1] != 'Z' {
 		return false
 	}
 	return text[len(text)-1] == '}' && bytes.IndexByte(text, '\n') < 0
 }
 
-// IsRecovered reports whether a run has written a line for an earlier one, which was killed. No string can hold the name of the field, because its quotes would be escaped.
+// IsRecovered reports whether a run has written a line for an earlier one, which was killed. No string can hold the
+// name of the field, because its quotes would be escaped.
 func IsRecovered(text []byte) bool { return bytes.Contains(text, []byte(`,"recovered_from":"`)) }
 
 // StreamID returns the id of the stream.
@@ -129,6 +137,7 @@ func IDTime(id []byte) (at time.Time, ok bool) {
 	if len(id) < idTimeLength {
 		return at, false
 	}
+
 	millis := int64(0)
 	for _, c := range id[:idTimeLength] {
 		digit := strings.IndexByte(idDigits, c)
@@ -142,7 +151,7 @@ func IDTime(id []byte) (at time.Time, ok bool) {
 
 // Time returns when the event happened, as event.Event.At does.
 func (l *Line) Time() (at time.Time, ok bool) {
-	err := at.UnmarshalText(l.timeText())
+	err := at.UnmarshalText(l.rawEventTime())
 	return at, err == nil
 }
 
@@ -156,16 +165,16 @@ func (l *Line) Written() (at time.Time, ok bool) {
 	return at, ok && l.Numbered
 }
 
-// timeText returns the first field of "time", if it is the time of the event or of its request.
-func (l *Line) timeText() []byte {
+// rawEventTime returns the first field of "time", if it is the time of the event or of its request.
+func (l *Line) rawEventTime() []byte {
 	endOfStream := bytes.IndexByte(l.rest, '}')
-	times, ok := cut(l.rest[endOfStream+1:], `,"time":{`)
+	times, ok := cutPrefix(l.rest[endOfStream+1:], `,"time":{`)
 	if !ok {
 		return nil
 	}
-	text, _ := stringAfter(times, `"request":"`)
+	text, _ := cutStringAfterPrefix(times, `"request":"`)
 	if text == nil {
-		text, _ = stringAfter(times, `"event":"`)
+		text, _ = cutStringAfterPrefix(times, `"event":"`)
 	}
 	return text
 }
@@ -175,5 +184,5 @@ func (l *Line) ControlKind() []byte {
 	if !l.Control {
 		return nil
 	}
-	return content(member(container(l.rest, `"control":`, '{'), "kind"))
+	return stripQuotes(objectFieldValue(findArrayOrObjectByKey(l.rest, `"control":`, '{'), "kind"))
 }

@@ -16,7 +16,8 @@ import (
 )
 
 func writtenLines(t testing.TB) (lines []string) {
-	for _, name := range []string{"policy/audit/testdata/golden", "policy/audit/testdata/edits", "cmd/ackproxy/testdata/trouble"} {
+	for _, name := range []string{"policy/audit/testdata/golden", "policy/audit/testdata/edits",
+		"cmd/ackproxy/testdata/trouble"} {
 		log, err := os.ReadFile("../../../" + name + ".jsonl")
 		if err != nil {
 			t.Fatal(err)
@@ -60,6 +61,7 @@ func (v *variation) value(d *json.Decoder, parent, key string) string {
 			name, _ := d.Token()
 			items = append(items, quote(name.(string))+":"+v.value(d, key, name.(string)))
 		}
+
 		end, _ := d.Token()
 		if token == '{' && v.random.IntN(4) == 0 {
 			mixed := items[v.random.IntN(len(items)+1):]
@@ -86,6 +88,7 @@ func (v *variation) value(d *json.Decoder, parent, key string) string {
 	case bool:
 		return strconv.FormatBool(token)
 	}
+
 	return "null"
 }
 
@@ -94,14 +97,17 @@ func rangesOf(e *event.Event) (all []Range, highest int) {
 		all = append(all, Range{int64(d.First), int64(d.Last), true})
 		highest = max(highest, d.Count)
 	}
+
 	for _, r := range slices.Concat(e.Ack.Asked, e.Ack.Forwarded.Ranges) {
 		all = append(all, Range{First: int64(r.First), Last: int64(r.Last)})
 	}
+
 	for _, action := range e.Policy {
 		for _, r := range action.Ranges {
 			all = append(all, Range{First: int64(r.First), Last: int64(r.Last)})
 		}
 	}
+
 	for _, letters := range e.DeadLetters {
 		for _, r := range letters.Ranges {
 			all = append(all, Range{First: int64(r.First), Last: int64(r.Last)})
@@ -112,7 +118,8 @@ func rangesOf(e *event.Event) (all []Range, highest int) {
 
 func sorted(ranges []Range) []Range {
 	return slices.SortedFunc(slices.Values(ranges), func(a, b Range) int {
-		return cmp.Or(cmp.Compare(a.First, b.First), cmp.Compare(a.Last, b.Last), strings.Compare(strconv.FormatBool(a.Delivered), strconv.FormatBool(b.Delivered)))
+		return cmp.Or(cmp.Compare(a.First, b.First), cmp.Compare(a.Last, b.Last),
+			strings.Compare(strconv.FormatBool(a.Delivered), strconv.FormatBool(b.Delivered)))
 	})
 }
 
@@ -124,6 +131,7 @@ func compare(t *testing.T, text []byte, e *event.Event) {
 			t.Errorf("%s is %v, but Parse has %v:\n%s", what, got, want, text)
 		}
 	}
+
 	l := Scan(text)
 	same("type", string(l.Type), e.Type)
 	same("id", string(l.ID), e.ID)
@@ -140,16 +148,19 @@ func compare(t *testing.T, text []byte, e *event.Event) {
 	same("partition", target.Partition, e.Target.Partition)
 	ranges, highest := rangesOf(e)
 	same("count", l.HighestCount(), highest)
+
 	if got := slices.Collect(l.Ranges()); !slices.Equal(sorted(got), sorted(ranges)) {
 		t.Errorf("ranges %v, but Parse has %v:\n%s", got, ranges, text)
 	}
-	same("confirmed", l.Confirmed(), e.Ack.Delivery == nil || e.Ack.DeliveryOmitted > 0 || e.Verdict.State == event.VerdictAccepted)
+
+	same("confirmed", l.IsConfirmed(),
+		e.Ack.Delivery == nil || e.Ack.DeliveryOmitted > 0 || e.Verdict.State == event.VerdictAccepted)
 }
 
 func TestWrittenLines(t *testing.T) {
 	for _, line := range writtenLines(t) {
 		e, err := event.Parse([]byte(line))
-		if _, kind := Read([]byte(line)); err != nil || kind != Current || !InOrder([]byte(line)) {
+		if _, kind := Read([]byte(line)); err != nil || kind != Current || !HasCanonicalPrefix([]byte(line)) {
 			t.Fatalf("got the error %v and the kind %d, want a current event in canonical form: %s", err, kind, line)
 		}
 		compare(t, []byte(line), e)
@@ -160,20 +171,24 @@ func TestWrittenLines(t *testing.T) {
 func FuzzAgainstParse(f *testing.F) {
 	lines := writtenLines(f)
 	texts := []string{
-		"", `\`, `a\"`, `","seq":9}`, `"target":{"partition":9}`, `":[{"first":1,"last":2,"count":9}]`, `[{"first`, `,{first`, `count`, `first`,
-		`:[`, `]`, `}`, `"control":{"kind":"stop"`, `"verdict":{"state":"accepted"`, `"delivery_omitted":`, "é\x00\u2028\xff",
+		"", `\`, `a\"`, `","seq":9}`, `"target":{"partition":9}`, `":[{"first":1,"last":2,"count":9}]`, `[{"first`,
+		`,{first`, `count`, `first`,
+		`:[`, `]`, `}`, `"control":{"kind":"stop"`, `"verdict":{"state":"accepted"`, `"delivery_omitted":`,
+		"é\x00\u2028\xff",
 	}
+
 	for i := range lines {
 		for n, text := range texts {
 			f.Add(uint(i), uint64(i*len(texts)+n), text, int64(1)<<(4*n)-3)
 		}
 	}
+
 	f.Fuzz(func(t *testing.T, which uint, seed uint64, text string, number int64) {
 		d := json.NewDecoder(strings.NewReader(lines[which%uint(len(lines))]))
 		d.UseNumber()
 		v := variation{rand.New(rand.NewPCG(seed, 0)), text, number}
 		line := []byte(v.value(d, "", ""))
-		if e, err := event.Parse(line); err == nil && InOrder(line) {
+		if e, err := event.Parse(line); err == nil && HasCanonicalPrefix(line) {
 			compare(t, line, e)
 		}
 	})
@@ -184,18 +199,20 @@ func FuzzAnyText(f *testing.F) {
 	for _, line := range writtenLines(f) {
 		f.Add([]byte(line), uint(len(line)/9))
 	}
+
 	f.Fuzz(func(t *testing.T, text []byte, length uint) {
 		whole, _ := Read(text)
 		part := text[:length%uint(len(text)+1)]
 		for _, text := range [][]byte{text, part} {
 			l := Scan(text)
-			InOrder(text)
+			HasCanonicalPrefix(text)
 			IDTime(l.ID)
 			l.Time()
 			l.ControlKind()
 			l.Target()
 			l.HighestCount()
-			l.Confirmed()
+			l.IsConfirmed()
+
 			for range l.Ranges() {
 			}
 			if l.Numbered && l.Seq != whole.Seq {

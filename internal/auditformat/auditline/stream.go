@@ -1,4 +1,5 @@
 package auditline
 
-// AcksOnly ends the id of a stream whose writer sees neither deliveries nor the ends of locks. It is in the id, and not in the start event, because rotation and retention remove that event.
+// AcksOnly ends the id of a stream whose writer sees neither deliveries nor the ends of locks. It is in the id, and not
+// in the start event, because rotation and retention remove that event.
 const AcksOnly = "-acks-only"

@@ -1,6 +1,8 @@
-// Package audittopic defines how an audit log is stored in Kafka, and writes it there. Start with Entry, and then Producer.
+// Package audittopic defines how an audit log is stored in Kafka, and writes it there. Start with Entry, and then
+// Producer.
 //
-// The log topic has one record for each event. The index topic, TOPIC.index, lets a reader find the events about one record, and tells it which proxies are alive. docs/reference/audit-storage.md has the format.
+// The log topic has one record for each event. The index topic, TOPIC.index, lets a reader find the events about one
+// record, and tells it which proxies are alive. docs/reference/audit-storage.md has the format.
 package audittopic
 
 import (
@@ -40,14 +42,16 @@ type Entry struct {
 	Kind   string `json:"kind"`
 	Stream string `json:"stream"`
 
-	LogID      string `json:"log_id,omitempty"`     // layout: id of the log topic; a mirror has another id, and other offsets
+	// layout: id of the log topic; a mirror has another id, and other offsets
+	LogID      string `json:"log_id,omitempty"`
 	Partitions int32  `json:"partitions,omitempty"` // layout: partitions of the index
 
 	Line json.RawMessage `json:"line,omitempty"` // control, limit and status
 
-	Groups   []string `json:"groups,omitempty"`   // heartbeat: the groups that the proxy serves; empty: any
-	Replaces string   `json:"replaces,omitempty"` // heartbeat: the run whose journal this one has taken over after a crash
-	Stopped  bool     `json:"stopped,omitempty"`  // heartbeat: it is the last one
+	Groups []string `json:"groups,omitempty"` // heartbeat: the groups that the proxy serves; empty: any
+	// heartbeat: the run whose journal this one has taken over after a crash
+	Replaces string `json:"replaces,omitempty"`
+	Stopped  bool   `json:"stopped,omitempty"` // heartbeat: it is the last one
 
 	Span *Span `json:"span,omitempty"`
 }

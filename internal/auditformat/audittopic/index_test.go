@@ -12,7 +12,12 @@ import (
 
 func TestEveryLineLiesInASpan(t *testing.T) {
 	for seed := range uint64(10) {
-		r, x, p := rand.New(rand.NewPCG(seed, 1)), newIndexer(), logtest.Proxy{Name: "a", Group: `g\",\"partition\":9}`, Topic: "orders"}
+		r, x, p := rand.New(rand.NewPCG(seed, 1)), newIndexer(), logtest.Proxy{
+			Name:  "a",
+			Group: `g\",\"partition\":9}`,
+			Topic: "orders",
+		}
+
 		var spans []*Span
 		now, source, offset, partition := time.Now(), int64(0), int64(0), int32(0)
 		for range 2000 {
@@ -27,17 +32,22 @@ func TestEveryLineLiesInASpan(t *testing.T) {
 			case 5: // the topic has gained partitions
 				partition, offset = partition+1, 0
 			}
+
 			last := first + r.Int64N(100)
 			source, offset, now = source+100, offset+1+r.Int64N(50), now.Add(10*time.Millisecond)
-			if s := x.add(new(split(p.Acquire(nil, first, last, 1))), partition, offset, now); s != nil {
+			if s := x.indexEvent(new(parseEventForIndex(p.Acquire(nil, first, last, 1))), partition, offset,
+				now); s != nil {
 				spans = append(spans, s)
 			}
+
 			if !slices.ContainsFunc(spans, func(s *Span) bool {
-				return s.LogPartition == partition && s.First <= offset && offset <= s.Last && s.Low <= first && last <= s.High
+				return s.LogPartition == partition && s.First <= offset && offset <= s.Last && s.Low <= first &&
+					last <= s.High
 			}) {
 				t.Fatalf("seed %d: no span has %d to %d at %d", seed, first, last, offset)
 			}
 		}
+
 		if len(spans) > 200 {
 			t.Errorf("seed %d: got %d spans for 2000 events, want at most 200", seed, len(spans))
 		}
@@ -48,12 +58,15 @@ func TestClaimsGetNoSpans(t *testing.T) {
 	x, p := newIndexer(), logtest.Proxy{Name: "a", Group: "g", Topic: "orders"}
 	acquire, ack, _ := bytes.Cut(p.Settle(nil, 10, 19, 1, "accept"), []byte("\n"))
 	head, _, _ := bytes.Cut(ack, []byte(`"delivery":`))
-	claim := split(append(head, `"delivery":[],"asked":[{"first":0,"last":"9223372036854775806","type":"accept"}]},"verdict":{"state":"unknown"}}`...))
-	if s := x.add(&claim, 0, 0, time.Now()); s != nil || x.groups != nil {
+
+	claim := parseEventForIndex(append(head,
+		`"delivery":[],"asked":[{"first":0,"last":"9223372036854775806","type":"accept"}]},"verdict":{"state":"unknown"}}`...))
+	if s := x.indexEvent(&claim, 0, 0, time.Now()); s != nil || x.groups != nil {
 		t.Errorf("claim without a delivery: got the span %+v and the groups %q, want none", s, x.groups)
 	}
-	x.add(new(split(acquire)), 0, 1, time.Now())
-	if s := x.add(&claim, 0, 1e6, time.Now()); s == nil || s.High > 100 {
+
+	x.indexEvent(new(parseEventForIndex(acquire)), 0, 1, time.Now())
+	if s := x.indexEvent(&claim, 0, 1e6, time.Now()); s == nil || s.High > 100 {
 		t.Errorf("claim after a delivery of 10 to 19: got the span %+v, want one that ends by offset 100", s)
 	}
 }

@@ -19,8 +19,8 @@ import (
 	"github.com/ackproxy/ackproxy/internal/util/backoff"
 )
 
-// indexOutlives is how much longer the index is kept than the log, because entries describe later lines.
-const indexOutlives = 24 * time.Hour
+// extraIndexRetention is how much longer the index is kept than the log, because entries describe later lines.
+const extraIndexRetention = 24 * time.Hour
 
 // DefaultRetention is how long a new topic keeps its lines.
 const DefaultRetention = 7 * 24 * time.Hour
@@ -30,7 +30,8 @@ var topicName = regexp.MustCompile(`^[a-zA-Z0-9._-]{1,243}$`)
 // CheckName returns an error if Kafka would refuse the name of the log topic or of its index.
 func CheckName(topic string) error {
 	if !topicName.MatchString(topic) || topic == "." || topic == ".." {
-		return fmt.Errorf("%.60q is not a valid topic name: it needs 1 to 243 letters, digits, dots, dashes or underscores", topic)
+		return fmt.Errorf(
+			"%.60q is not a valid topic name: it needs 1 to 243 letters, digits, dots, dashes or underscores", topic)
 	}
 	return nil
 }
@@ -56,8 +57,13 @@ func Explain(err error, operation, topic string) error {
 	return fmt.Errorf("topic %s: %w", topic, err)
 }
 
-// ensure describes a topic, and creates it first if it is missing.
-func (t Topics) ensure(ctx context.Context, client *kgo.Client, topic string, warn func(string)) (*kmsg.MetadataResponseTopic, error) {
+// describeOrCreateTopic describes a topic, and creates it first if it is missing.
+func (t Topics) describeOrCreateTopic(
+	ctx context.Context,
+	client *kgo.Client,
+	topic string,
+	warn func(string),
+) (*kmsg.MetadataResponseTopic, error) {
 	var retry backoff.Backoff
 	for created := false; ; created = true {
 		found, err := kafkaclient.Topic(ctx, client, topic)
@@ -68,30 +74,41 @@ func (t Topics) ensure(ctx context.Context, client *kgo.Client, topic string, wa
 			retry.Fail()
 			err = retry.Wait(ctx) // brokers learn of a new topic a little later
 		} else {
-			err = t.create(ctx, client, topic, false, warn)
+			err = t.createTopic(ctx, client, topic, false, warn)
 		}
+
 		if err != nil {
 			return found, err
 		}
 	}
 }
 
-func (t Topics) create(ctx context.Context, client *kgo.Client, topic string, validateOnly bool, warn func(string)) error {
+func (t Topics) createTopic(
+	ctx context.Context,
+	client *kgo.Client,
+	topic string,
+	validateOnly bool,
+	warn func(string),
+) error {
 	partitions := cmp.Or(t.Partitions, 12)
 	retention := cmp.Or(t.Retention, DefaultRetention)
 	if topic != t.Name {
 		partitions = partitions + 2
-		retention = retention + indexOutlives
+		retention = retention + extraIndexRetention
 	}
+
 	configs := []map[string]*string{{
 		"cleanup.policy": new("delete"), "message.timestamp.type": new("LogAppendTime"),
 		"retention.ms": new(strconv.FormatInt(retention.Milliseconds(), 10)),
-		"segment.ms":   new(strconv.FormatInt(indexOutlives.Milliseconds()/2, 10)), // Kafka expires whole segments
+		// Kafka expires whole segments
+		"segment.ms": new(strconv.FormatInt(extraIndexRetention.Milliseconds()/2, 10)),
 	}}
+
 	optional := []string{"segment.ms", "message.timestamp.type"}
 	if t.Retention == 0 {
 		optional = append(optional, "retention.ms")
 	}
+
 	for _, key := range optional { // all combinations, so that only what is refused is given up
 		for _, with := range configs {
 			without := maps.Clone(with)
@@ -99,27 +116,35 @@ func (t Topics) create(ctx context.Context, client *kgo.Client, topic string, va
 			configs = append(configs, without)
 		}
 	}
-	made, err := kafkaclient.NewTopic{Name: topic, Partitions: partitions, Replicas: t.ReplicationFactor, Configs: configs}.Create(ctx, client, validateOnly)
+
+	made, err := kafkaclient.NewTopic{
+		Name:       topic,
+		Partitions: partitions,
+		Replicas:   t.ReplicationFactor,
+		Configs:    configs,
+	}.Create(ctx, client, validateOnly)
 	if made.Fallback != "" {
 		warn(made.Fallback)
 	}
 	if err == nil || errors.Is(err, kerr.TopicAlreadyExists) {
 		return nil
 	}
+
 	return Explain(fmt.Errorf("it is missing and cannot be created: %w", err), "Create", topic)
 }
 
-// checkReplicas warns of a topic that one broker's death would take.
-func checkReplicas(ctx context.Context, client *kgo.Client, topic string, warn func(string)) {
-	configs, _ := kafkaclient.Configs(ctx, client, kmsg.ConfigResourceTypeTopic, topic, "min.insync.replicas") // optional
+// warnOfReplicaRisk warns of a topic that one broker's death would take.
+func warnOfReplicaRisk(ctx context.Context, client *kgo.Client, topic string, warn func(string)) {
+	// optional
+	configs, _ := kafkaclient.Configs(ctx, client, kmsg.ConfigResourceTypeTopic, topic, "min.insync.replicas")
 	if problem, hint := kafkaclient.ReplicaRisk(ctx, client, topic, configs); problem != "" {
 		warn(fmt.Sprintf("the topic %s: %s (%s)", topic, problem, hint))
 	}
 }
 
-// checkCleanup returns an error for a compacted topic, which would keep only the last line of each key. A user without
-// DescribeConfigs cannot tell.
-func checkCleanup(ctx context.Context, client *kgo.Client, topic string) error {
+// checkNotCompacted returns an error for a compacted topic, which would keep only the last line of each key. A user
+// without DescribeConfigs cannot tell.
+func checkNotCompacted(ctx context.Context, client *kgo.Client, topic string) error {
 	configs, _ := kafkaclient.Configs(ctx, client, kmsg.ConfigResourceTypeTopic, topic, "cleanup.policy")
 	if strings.Contains(configs["cleanup.policy"], "compact") {
 		return fmt.Errorf("the topic %s is compacted, so Kafka would delete lines (set cleanup.policy=delete)", topic)
@@ -133,11 +158,16 @@ func checkMessageSize(ctx context.Context, client *kgo.Client, topic string) (pr
 	limit, err := strconv.Atoi(configs["max.message.bytes"])
 	switch {
 	case err != nil: // a user without DescribeConfigs cannot tell
-	case limit < smallestBatch:
-		problems = append(problems, fmt.Sprintf("the topic %s has max.message.bytes=%d, so it may refuse audit events, which are then lost (set it to %d or more)", topic, limit, largestBatch))
-	case limit < largestBatch:
-		notes = append(notes, fmt.Sprintf("the topic %s has max.message.bytes=%d, so a backlog is sent slowly, in small batches (set it to %d or more)", topic, limit, largestBatch))
+	case limit < minBatchBytes:
+		problems = append(problems,
+			fmt.Sprintf("the topic %s has max.message.bytes=%d, so it may refuse audit events, which are then lost (set it to %d or more)",
+				topic, limit, maxBatchBytes))
+	case limit < maxBatchBytes:
+		notes = append(notes,
+			fmt.Sprintf("the topic %s has max.message.bytes=%d, so a backlog is sent slowly, in small batches (set it to %d or more)",
+				topic, limit, maxBatchBytes))
 	}
+
 	return problems, notes
 }
 
@@ -148,7 +178,7 @@ func (t Topics) Check(ctx context.Context, client *kgo.Client) (problems, notes 
 		found, err := kafkaclient.Topic(ctx, client, topic)
 		switch {
 		case errors.Is(err, kerr.UnknownTopicOrPartition):
-			err = t.create(ctx, client, topic, true, note)
+			err = t.createTopic(ctx, client, topic, true, note)
 			if err == nil {
 				notes = append(notes, "the topic "+topic+" will be created; Write can be checked only once it exists")
 			}
@@ -159,8 +189,8 @@ func (t Topics) Check(ctx context.Context, client *kgo.Client) (problems, notes 
 		case !kafkaclient.Permits(found, kmsg.ACLOperationWrite):
 			err = Explain(kerr.TopicAuthorizationFailed, "Write", topic)
 		default:
-			err = checkCleanup(ctx, client, topic)
-			checkReplicas(ctx, client, topic, note)
+			err = checkNotCompacted(ctx, client, topic)
+			warnOfReplicaRisk(ctx, client, topic, note)
 			if err := kafkaclient.CheckAvailable(ctx, client, topic); err != nil {
 				problems = append(problems, "the topic "+topic+": "+err.Error())
 			}
@@ -168,9 +198,11 @@ func (t Topics) Check(ctx context.Context, client *kgo.Client) (problems, notes 
 			problems = append(problems, sizeProblems...)
 			notes = append(notes, sizeNotes...)
 		}
+
 		if err != nil {
 			problems = append(problems, err.Error())
 		}
 	}
+
 	return problems, notes
 }

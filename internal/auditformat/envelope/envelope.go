@@ -1,4 +1,7 @@
-// Package envelope is the format of audit events for a search index that other applications share. Such an index gives each field name one type, and refuses documents that differ. So an envelope has only two fields: "message" has the original event as text, and "ackproxy" has the search fields. docs/reference/log-shippers.md describes them. Start with Append.
+// Package envelope is the format of audit events for a search index that other applications share. Such an index gives
+// each field name one type, and refuses documents that differ. So an envelope has only two fields: "message" has the
+// original event as text, and "ackproxy" has the search fields. docs/reference/log-shippers.md describes them. Start
+// with Append.
 package envelope
 
 import (
@@ -15,24 +18,25 @@ const (
 
 	beforeMessage = `{"message":"`
 	beforeFields  = `","ackproxy":`
-	end           = "}\n"
+	envelopeEnd   = "}\n"
 )
 
-// Append appends the envelope of one audit event, and a line end. It shortens the search fields to fit MaxSize, but never
-// the event.
+// Append appends the envelope of one audit event, and a line end. It shortens the search fields to fit MaxSize, but
+// never the event.
 func Append(dst, line []byte) []byte {
 	line = bytes.TrimSuffix(line, []byte("\n"))
 	start := len(dst)
 	dst = append(dst, beforeMessage...)
-	dst = appendEscaped(dst, line)
+	dst = appendJSONEscaped(dst, line)
 	dst = append(dst, beforeFields...)
-	room := MaxSize - (len(dst) - start) - len(end)
-	dst = append(dst, searchFieldsOf(line).encode(room)...)
-	return append(dst, end...)
+	maxBytes := MaxSize - (len(dst) - start) - len(envelopeEnd)
+	dst = append(dst, extractSearchFields(line).encodeWithinSize(maxBytes)...)
+	return append(dst, envelopeEnd...)
 }
 
-// appendEscaped escapes only what JSON requires. encoding/json also replaces other characters, with up to six bytes each.
-func appendEscaped(dst, text []byte) []byte {
+// appendJSONEscaped escapes only what JSON requires. encoding/json also replaces other characters, with up to six bytes
+// each.
+func appendJSONEscaped(dst, text []byte) []byte {
 	for _, c := range text {
 		switch {
 		case c == '"' || c == '\\':
@@ -46,22 +50,26 @@ func appendEscaped(dst, text []byte) []byte {
 	return dst
 }
 
-// Unwrap returns the event in an envelope as Append writes it, without a line end. If isComplete is false, the text is cut off or was rewritten, and line has the beginning that could be read. line is nil if the text does not begin with Start.
-func Unwrap(text []byte) (line []byte, whole bool) {
+// Unwrap returns the event in an envelope as Append writes it, without a line end. If isComplete is false, the text is
+// cut off or was rewritten, and line has the beginning that could be read. line is nil if the text does not begin with
+// Start.
+func Unwrap(text []byte) (line []byte, isComplete bool) {
 	if !bytes.HasPrefix(text, []byte(Start)) {
 		return nil, false
 	}
+
 	line = make([]byte, 0, len(text))
 	i := len(beforeMessage)
 	for ; i < len(text) && text[i] != '"'; i++ {
 		if text[i] == '\\' {
 			i++
-			if i == len(text) || text[i] != '"' && text[i] != '\\' {
+			if i == len(text) || (text[i] != '"' && text[i] != '\\') {
 				return line, false
 			}
 		}
 		line = append(line, text[i])
 	}
+
 	fields, hasFields := bytes.CutPrefix(text[i:], []byte(beforeFields))
 	fields, hasEnd := bytes.CutSuffix(bytes.TrimSpace(fields), []byte("}"))
 	return line, hasFields && hasEnd && json.Valid(fields)
@@ -69,7 +77,7 @@ func Unwrap(text []byte) (line []byte, whole bool) {
 
 // Original returns the event in a whole envelope, without a line end. It returns any other text as it is.
 func Original(text []byte) []byte {
-	if line, whole := Unwrap(text); whole {
+	if line, isComplete := Unwrap(text); isComplete {
 		return line
 	}
 	return text

@@ -10,9 +10,9 @@ type Limit string
 
 // The limits, the strictest first.
 const (
-	Paused  Limit = "pause"    // on each proxy that has the rules
-	TakeOut Limit = "take_out" // on the proxies that the rule selects
-	Rate    Limit = "rate"
+	Paused        Limit = "pause"    // on each proxy that has the rules
+	MemberRemoval Limit = "take_out" // on the proxies that the rule selects
+	Rate          Limit = "rate"
 )
 
 // Group is a share group that a broker has confirmed to the proxy within the last hour.
@@ -32,14 +32,15 @@ type SlowStart struct {
 }
 
 // IsStopped reports whether the members of this proxy get no new records.
-func (g *Group) IsStopped() bool { return g.Limit == Paused || g.Limit == TakeOut }
+func (g *Group) IsStopped() bool { return g.Limit == Paused || g.Limit == MemberRemoval }
 
 // Held says what the members of a group hold through a proxy.
 type Held struct {
 	Members int   `json:"members"` // with a share session
 	Records int64 `json:"records"`
 	Fetches int   `json:"fetches"` // that are at a broker, and may still deliver
-	// NoFetch says that the group has members, of which none has fetched yet. They may have records from before the proxy's start.
+	// NoFetch says that the group has members, of which none has fetched yet. They may have records from before the
+	// proxy's start.
 	NoFetch bool     `json:"no_fetch,omitempty"`
 	Holders []Holder `json:"holders,omitempty"` // up to MaxHolders, the oldest hold first
 }
@@ -70,9 +71,9 @@ func (s *Status) Group(name string) *Group {
 // NamesAllGroups reports whether the proxy has no group besides those in Groups.
 func (s *Status) NamesAllGroups() bool { return s.Groups != nil && s.GroupsOmitted == 0 }
 
-// dropUnlimitedGroups shortens the groups without a limit.
-func (s *Status) dropUnlimitedGroups() {
+// trimUnlimitedGroups shortens the groups without a limit.
+func (s *Status) trimUnlimitedGroups() {
 	limited := slices.IndexFunc(s.Groups, func(g Group) bool { return g.Limit == "" })
-	kept := shorten(s.Groups[limited:], &s.GroupsOmitted)
+	kept := dropLastQuarter(s.Groups[limited:], &s.GroupsOmitted)
 	s.Groups = s.Groups[:limited+len(kept)]
 }

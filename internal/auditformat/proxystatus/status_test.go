@@ -12,10 +12,12 @@ func TestFitCountsWhatItLeavesOut(t *testing.T) {
 		s.Rules[0].InForce = append(s.Rules[0].InForce, Rule{Name: "rule"})
 		s.Paused = append(s.Paused, Pause{Group: strings.Repeat("\x01", 50)})
 	}
-	s.Fit()
+
+	s.TrimToFit()
 	set := s.Rules[0]
-	if size(s) > maxBytes || len(set.InForce) == 0 || len(s.Paused) == 0 {
-		t.Errorf("%d bytes, %d rules, %d pauses; want some of both in %d bytes", size(s), len(set.InForce), len(s.Paused), maxBytes)
+	if encodedJSONSize(s) > maxBytes || len(set.InForce) == 0 || len(s.Paused) == 0 {
+		t.Errorf("%d bytes, %d rules, %d pauses; want some of both in %d bytes",
+			encodedJSONSize(s), len(set.InForce), len(s.Paused), maxBytes)
 	}
 	if rules, pauses := len(set.InForce)+set.Omitted, len(s.Paused)+s.PausedOmitted; rules != 1000 || pauses != 1000 {
 		t.Errorf("%d rules and %d pauses are named or counted, want 1000 each", rules, pauses)

@@ -1,4 +1,5 @@
-// Package certgen creates certificates in memory, for tests and for the demo. They are valid for one day and have ECDSA keys. It panics on errors, because only a bug can cause them. Start with NewCA.
+// Package certgen creates certificates in memory, for tests and for the demo. They are valid for one day and have ECDSA
+// keys. It panics on errors, because only a bug can cause them. Start with NewCA.
 package certgen
 
 import (
@@ -32,15 +33,17 @@ type Option func(*x509.Certificate)
 
 // NewCA returns a self-signed authority.
 func NewCA(name string) *CA {
-	return &CA{sign(template(name, authority), nil)}
+	return &CA{generateSignedPair(newCertTemplate(name, markAsCA), nil)}
 }
 
 // CA returns an authority that is signed by this one.
-func (ca *CA) CA(name string) *CA { return &CA{sign(template(name, authority), &ca.Pair)} }
+func (ca *CA) CA(name string) *CA {
+	return &CA{generateSignedPair(newCertTemplate(name, markAsCA), &ca.Pair)}
+}
 
 // Server returns a server certificate for these names and addresses. The first one is also the common name.
 func (ca *CA) Server(names []string, options ...Option) Pair {
-	t := template(names[0], func(t *x509.Certificate) {
+	t := newCertTemplate(names[0], func(t *x509.Certificate) {
 		t.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}
 		for _, name := range names {
 			if ip := net.ParseIP(name); ip != nil {
@@ -50,12 +53,14 @@ func (ca *CA) Server(names []string, options ...Option) Pair {
 			}
 		}
 	})
-	return ca.sign(t, options)
+	return ca.issueCertificate(t, options)
 }
 
 // Client returns a client certificate with this common name.
 func (ca *CA) Client(name string, options ...Option) Pair {
-	return ca.sign(template(name, func(t *x509.Certificate) { t.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth} }), options)
+	return ca.issueCertificate(newCertTemplate(name, func(t *x509.Certificate) {
+		t.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}
+	}), options)
 }
 
 // CRL returns a revocation list as PEM.
@@ -65,7 +70,10 @@ func (ca *CA) CRL(next time.Time, revoked ...Pair) []byte {
 		entry := x509.RevocationListEntry{SerialNumber: pair.Leaf.SerialNumber, RevocationTime: list.ThisUpdate}
 		list.RevokedCertificateEntries = append(list.RevokedCertificateEntries, entry)
 	}
-	return pem.EncodeToMemory(&pem.Block{Type: "X509 CRL", Bytes: must(x509.CreateRevocationList(rand.Reader, list, ca.Leaf, ca.signer))})
+	return pem.EncodeToMemory(&pem.Block{
+		Type:  "X509 CRL",
+		Bytes: must(x509.CreateRevocationList(rand.Reader, list, ca.Leaf, ca.signer)),
+	})
 }
 
 // Valid sets the period in which a certificate is valid.
@@ -78,37 +86,42 @@ func Valid(from, until time.Time) Option {
 
 // Write writes tls.crt and tls.key, as in a Secret of type kubernetes.io/tls.
 func (p Pair) Write(dir string) error {
-	return errors.Join(os.WriteFile(filepath.Join(dir, "tls.crt"), p.Cert, 0o600), os.WriteFile(filepath.Join(dir, "tls.key"), p.Key, 0o600))
+	return errors.Join(os.WriteFile(filepath.Join(dir, "tls.crt"), p.Cert, 0o600),
+		os.WriteFile(filepath.Join(dir, "tls.key"), p.Key, 0o600))
 }
 
-func authority(t *x509.Certificate) {
+func markAsCA(t *x509.Certificate) {
 	t.IsCA = true
 	t.KeyUsage = x509.KeyUsageCertSign | x509.KeyUsageCRLSign
 }
 
-func template(name string, kind Option) *x509.Certificate {
+func newCertTemplate(name string, kind Option) *x509.Certificate {
 	now := time.Now()
 	t := &x509.Certificate{
-		SerialNumber: new(big.Int).SetBytes([]byte("x" + rand.Text())[:16]), Subject: pkix.Name{CommonName: name}, BasicConstraintsValid: true,
-		NotBefore: now.Add(-time.Hour), NotAfter: now.Add(24 * time.Hour), KeyUsage: x509.KeyUsageDigitalSignature,
+		SerialNumber:          new(big.Int).SetBytes([]byte("x" + rand.Text())[:16]),
+		Subject:               pkix.Name{CommonName: name},
+		BasicConstraintsValid: true,
+		NotBefore:             now.Add(-time.Hour),
+		NotAfter:              now.Add(24 * time.Hour),
+		KeyUsage:              x509.KeyUsageDigitalSignature,
 	}
 	kind(t)
 	return t
 }
 
-// sign appends the certificate of an intermediate authority, because clients know only the root.
-func (ca *CA) sign(t *x509.Certificate, options []Option) Pair {
+// issueCertificate appends the certificate of an intermediate authority, because clients know only the root.
+func (ca *CA) issueCertificate(t *x509.Certificate, options []Option) Pair {
 	for _, change := range options {
 		change(t)
 	}
-	pair := sign(t, &ca.Pair)
+	pair := generateSignedPair(t, &ca.Pair)
 	if ca.Leaf.CheckSignatureFrom(ca.Leaf) != nil {
 		pair.Cert = append(pair.Cert, ca.Cert...)
 	}
 	return pair
 }
 
-func sign(t *x509.Certificate, issuer *Pair) Pair {
+func generateSignedPair(t *x509.Certificate, issuer *Pair) Pair {
 	key := must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))
 	if issuer == nil {
 		issuer = &Pair{Leaf: t, signer: key}

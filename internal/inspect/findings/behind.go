@@ -199,7 +199,7 @@ func (b *backlog) countBehindOpenTxn(account *ledger.Account) int64 {
 // measureBacklogRates measures how fast records arrive and are finished.
 func measureBacklogRates(v *ledger.View, b *backlog, work *ledger.Work, row *Topic) {
 	b.arrivalRate = b.arrivalRateAt(ledger.Age10s)
-	survey := v.Brokers.Of(b.topic.Group.Name)
+	survey := v.Brokers.ForGroup(b.topic.Group.Name)
 	if earlier := survey.Earlier; earlier != nil {
 		var arrived, finished int64
 		for _, account := range v.Accounts[b.topic] {

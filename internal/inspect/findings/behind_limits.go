@@ -119,9 +119,9 @@ func (b *backlog) dropFindingsExplainedByLimits(
 	}
 
 	all = slices.DeleteFunc(all, explained)
-	inForce := func(l *limitlog.Limit) bool { return l.State == limitlog.Active }
+	isActive := func(l *limitlog.Limit) bool { return l.State == limitlog.Active }
 	for i := range all {
-		if _, slow := all[i].Causes[CauseTooSlow]; slow && slices.ContainsFunc(v.LimitsByGroup[all[i].Group], inForce) {
+		if _, slow := all[i].Causes[CauseTooSlow]; slow && slices.ContainsFunc(v.LimitsByGroup[all[i].Group], isActive) {
 			all[i].addEvidence("A limit is active, and may be the reason: see limited.")
 			all[i].EffectOf = Limited
 		}

@@ -21,7 +21,7 @@ func TestOneLargeBatchDoesNotShowThatABacklogDrains(t *testing.T) {
 	m.Deliver(264, 1320, 1439, 1)
 	rates := flow{arrive: 10, members: 2}
 	earlier, latest := rates.survey(285), rates.survey(290)
-	for survey, settled := range map[*sharelag.Survey]int64{earlier: 1320, latest: 1440} {
+	for survey, settled := range map[*sharelag.Snapshot]int64{earlier: 1320, latest: 1440} {
 		g := survey.Groups["billing"]
 		g.Members[0].ID = m.ID
 		g.Partitions[0].Start = settled

@@ -127,11 +127,11 @@ func newPartitionStall(v *ledger.View, p *ledger.Partition, holdings []ledger.Ho
 	}
 
 	s.stalledFor = still.Length()
-	if told := v.Brokers.Partition(p.Topic.Group.Name, p.Topic.ID, p.Index); told != nil && told.Lag != nil &&
+	if reported := v.Brokers.Partition(p.Topic.Group.Name, p.Topic.ID, p.Index); reported != nil && reported.Lag != nil &&
 		v.LogCompleteUntil(p.Topic) > v.QueriedAt.Add(-ledger.HistoricAfter) {
 		s.hasBrokerLag = true
-		s.settled = told.Start > s.First
-		s.lag = *told.Lag
+		s.settled = reported.Start > s.First
+		s.lag = *reported.Lag
 		s.waiting = max(s.lag-max(s.heldRecords, s.Size), 0)
 	}
 	return s

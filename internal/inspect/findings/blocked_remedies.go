@@ -44,20 +44,20 @@ func (s *partitionStall) hasOneReader(v *ledger.View) bool {
 
 func (s *partitionStall) suggestMemberRemoval(v *ledger.View, f *Finding) {
 	t := s.partition.Topic
-	takeOut := fetchRule{name: "take-out", members: []*ledger.Member{s.Batch.Member}}
+	removal := fetchRule{name: "take-out", members: []*ledger.Member{s.Batch.Member}}
 	f.addEvidence("No other member is known to read the partition, and this one takes nothing new.")
 
-	if takeOut.isCoveredByActiveRule(v, f.Group) {
+	if removal.isCoveredByActiveRule(v, f.Group) {
 		return
 	}
-	if unread := topicsWithoutReader(v, f.Group, topicsReadBy(v, takeOut.members), takeOut.members); len(unread) > 0 {
+	if unread := topicsWithoutReader(v, f.Group, topicsReadBy(v, removal.members), removal.members); len(unread) > 0 {
 		f.appendAdvice(fmt.Sprintf(
 			"No rule would help, because no other member is known to read %s. Add one, or restart this one.",
 			joinFirstFew(displayNames(unread))))
 		return
 	}
 
-	rules := []fetchRule{takeOut}
+	rules := []fetchRule{removal}
 	effect := "remove the member from the group, so that its peers get the partition."
 	if pace := t.Total.Sum().Samples[ledger.Slowness]; pace.Batches > 0 {
 		rules = append(rules, batchSizeLimitRule(v, t, batchSizeThatFitsLock(v, t, &pace)))

@@ -23,7 +23,7 @@ type standing struct {
 
 // brokers returns the surveys of a group with one member.
 func (s standing) brokers(m Consumer) ledger.ExternalFacts {
-	survey := func(at int64) *sharelag.Survey {
+	survey := func(at int64) *sharelag.Snapshot {
 		all := flow{arrive: s.arrive, members: 1, config: s.config}.survey(at)
 		g := all.Groups["billing"]
 		g.Members[0].ID = m.ID

@@ -35,7 +35,7 @@ type flow struct {
 	topic          sharelag.Config
 }
 
-func (f flow) survey(at int64) *sharelag.Survey {
+func (f flow) survey(at int64) *sharelag.Snapshot {
 	end, start := f.backlog+f.arrive*at, f.finish*at
 	lag := end - start
 	p := sharelag.Partition{
@@ -61,7 +61,7 @@ func (f flow) survey(at int64) *sharelag.Survey {
 		})
 	}
 
-	return &sharelag.Survey{
+	return &sharelag.Snapshot{
 		At:     Time(float64(at)),
 		Groups: map[string]*sharelag.Group{"billing": g},
 		Topics: map[string]sharelag.Config{"orders": f.topic},
@@ -257,7 +257,7 @@ func TestHotPartitionHasItsShareOfArrivals(t *testing.T) {
 		20: "and 50 % of the last minute",
 	} {
 		outside := hot.brokers()
-		for _, s := range []*sharelag.Survey{outside.Brokers, outside.Brokers.Earlier} {
+		for _, s := range []*sharelag.Snapshot{outside.Brokers, outside.Brokers.Earlier} {
 			other := flow{arrive: otherArrives, finish: otherArrives}.survey(300).Groups["billing"].Partitions[0]
 			other.Partition = 1
 			s.Groups["billing"].Partitions = append(s.Groups["billing"].Partitions, other)
@@ -270,7 +270,7 @@ func TestNeglectedPartition(t *testing.T) {
 	t.Parallel()
 	draining := flow{arrive: 1, finish: 10, backlog: 9000, members: 2}
 	outside := draining.brokers()
-	for _, s := range []*sharelag.Survey{outside.Brokers, outside.Brokers.Earlier} {
+	for _, s := range []*sharelag.Snapshot{outside.Brokers, outside.Brokers.Earlier} {
 		stalled := flow{backlog: 50}.survey(300).Groups["billing"].Partitions[0]
 		stalled.Partition = 1
 		s.Groups["billing"].Partitions = append(s.Groups["billing"].Partitions, stalled)
@@ -452,7 +452,7 @@ func TestLowerDeliveryLimit(t *testing.T) {
 	addAll(a, []byte(strings.ReplaceAll(l.String(), `"limit_source":"broker"`, `"limit_source":"assumed"`)))
 	limit := func(n string) ledger.ExternalFacts {
 		return ledger.ExternalFacts{
-			Brokers: &sharelag.Survey{
+			Brokers: &sharelag.Snapshot{
 				Groups: map[string]*sharelag.Group{"billing": {Config: sharelag.Config{sharelag.DeliveryLimit: n}}},
 			},
 		}
@@ -530,7 +530,7 @@ func TestRepeatingABatchIsNotKeepingUp(t *testing.T) {
 	}
 
 	outside := ledger.ExternalFacts{
-		Brokers: &sharelag.Survey{At: Time(40), Groups: map[string]*sharelag.Group{"billing": g}},
+		Brokers: &sharelag.Snapshot{At: Time(40), Groups: map[string]*sharelag.Group{"billing": g}},
 	}
 
 	row := read(t, New(ledger.Options{}), l.Lines()).Snapshot(outside).Topics[0]

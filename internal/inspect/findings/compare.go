@@ -150,12 +150,12 @@ func isFarHigherRate(rate, peerRate float64) bool {
 }
 
 // isSignificant reports whether the suspect is an outlier. With more comparisons, chance has more opportunities.
-func (c *comparison) isSignificant(tries int) bool {
+func (c *comparison) isSignificant(comparisons int) bool {
 	return isFarHigherRate(c.subject.Rate(), c.peerRate) && c.subject.Batches >= minFaultyBatches &&
-		max(c.byRecords, c.byBatches) >= evidenceThreshold(tries)
+		max(c.byRecords, c.byBatches) >= evidenceThreshold(comparisons)
 }
 
-func evidenceThreshold(tries int) float64 { return minEvidence + math.Log(float64(tries)) }
+func evidenceThreshold(comparisons int) float64 { return minEvidence + math.Log(float64(comparisons)) }
 
 func sumStrata(strata []stratum) (subject, peers ledger.Sample) {
 	for i := range strata {
@@ -169,7 +169,7 @@ func sumStrata(strata []stratum) (subject, peers ledger.Sample) {
 // over is what a run of bad records looks like, and does not count.
 func findFaultRateDeviations(strata []stratum, suspectCount int) (all []comparison) {
 	whole := compareWithPeers(strata)
-	tries := suspectCount * effectiveComparisonCount(strata)
+	comparisons := suspectCount * effectiveComparisonCount(strata)
 	excess := func(s *stratum) float64 { return excessOverShare(min(s.peers.Rate()+minExcess, 1))(s) }
 	var rest []stratum
 	next := 0
@@ -187,8 +187,8 @@ func findFaultRateDeviations(strata []stratum, suspectCount int) (all []comparis
 
 		large := sinceThen.subject.Rate()-sinceThen.peerRate >= minRecentExcess &&
 			(e.Ongoing || e.To.Sub(e.From) >= ledger.MinTroubleDuration)
-		if c.isSignificant(tries) &&
-			((large && sinceThen.isSignificant(tries)) || isFarHigherRate(whole.subject.Rate(), whole.peerRate)) {
+		if c.isSignificant(comparisons) &&
+			((large && sinceThen.isSignificant(comparisons)) || isFarHigherRate(whole.subject.Rate(), whole.peerRate)) {
 			all = append(all, c)
 			rest = append(rest, strata[next:e.first]...)
 			next = e.end

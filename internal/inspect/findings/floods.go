@@ -85,9 +85,9 @@ func findMemberOverloads(v *ledger.View, t *ledger.Topic) (all []*overload) {
 	}
 
 	slices.SortStableFunc(batches, func(a, b expiredBatch) int { return cmp.Compare(a.acquired, b.acquired) })
-	const most = 1000 // each can cost a pass over the intervals
+	const maxItems = 1000 // each can cost a pass over the intervals
 	latest := map[*ledger.Member]*overload{}
-	for _, b := range batches[max(0, len(batches)-most):] {
+	for _, b := range batches[max(0, len(batches)-maxItems):] {
 		f := latest[b.member]
 		if f == nil || b.acquired > f.To {
 			pace := t.Work().SumOverlapping(0, b.acquired).Samples[ledger.Slowness]
@@ -117,12 +117,12 @@ func findMemberOverloads(v *ledger.View, t *ledger.Topic) (all []*overload) {
 
 // allExpiredDuringOverloads reports whether each of some deliveries has expired while its member was busy with an
 // overload.
-func allExpiredDuringOverloads(floods []*overload, deliveries []ledger.Abandoned) bool {
+func allExpiredDuringOverloads(overloads []*overload, deliveries []ledger.Abandoned) bool {
 	for _, d := range deliveries {
 		covers := func(f *overload) bool {
 			return f.member == d.Batch.Member && f.From <= d.Batch.Acquired && d.Batch.Acquired <= f.To
 		}
-		if d.Cause != ledger.CauseLockExpired || !slices.ContainsFunc(floods, covers) {
+		if d.Cause != ledger.CauseLockExpired || !slices.ContainsFunc(overloads, covers) {
 			return false
 		}
 	}
@@ -131,11 +131,11 @@ func allExpiredDuringOverloads(floods []*overload, deliveries []ledger.Abandoned
 
 // addOverloadFinding makes sure that the findings of a topic name overloads that go on, and suggest a batch size limit
 // for them.
-func addOverloadFinding(v *ledger.View, t *ledger.Topic, floods []*overload, found []Finding) []Finding {
+func addOverloadFinding(v *ledger.View, t *ledger.Topic, overloads []*overload, found []Finding) []Finding {
 	var latest *overload
 	var batches int64
 	during := ledger.Span{Ongoing: true}
-	for _, f := range floods {
+	for _, f := range overloads {
 		if f.To.Add(f.lock) >= v.End && f.lock >= t.Lock && !v.IsGone(f.member) {
 			latest = f
 			batches += f.batches

@@ -45,9 +45,9 @@ func unconfirmedGapNotes(v *ledger.View) (notes []string) {
 	}
 
 	slices.Sort(notes)
-	const most = 5
+	const maxItems = 5
 	notes = slices.Compact(notes)
-	return notes[:min(len(notes), most)]
+	return notes[:min(len(notes), maxItems)]
 }
 
 func newLogGapFinding(v *ledger.View, proxy string, gaps []coverage.Gap) Finding {

@@ -49,11 +49,11 @@ func excessSlowness(s *ledger.Sample, usual float64) float64 {
 
 // isSignificantlySlower reports whether a slow period is no chance. One that is over must be longer, because any log
 // has streaks.
-func isSignificantlySlower(subject, peers *ledger.Sample, goesOn bool, tries int) bool {
+func isSignificantlySlower(subject, peers *ledger.Sample, isOngoing bool, comparisons int) bool {
 	const batchesIfOver = 6
-	enough := subject.Batches >= batchesIfOver || (goesOn && subject.Batches >= minFaultyBatches)
+	enough := subject.Batches >= batchesIfOver || (isOngoing && subject.Batches >= minFaultyBatches)
 	return enough && peers.Batches >= minFaultyBatches && isFarSlower(subject, peers) &&
-		paceDifferenceEvidence(subject, peers) >= evidenceThreshold(tries)
+		paceDifferenceEvidence(subject, peers) >= evidenceThreshold(comparisons)
 }
 
 // findPaceDeviations returns the episodes in which a suspect is far slower than its peers.

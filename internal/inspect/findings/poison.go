@@ -16,13 +16,13 @@ import (
 func findPoisonRecords(
 	v *ledger.View,
 	t *ledger.Topic,
-	floods []*overload,
+	overloads []*overload,
 ) (all []Finding, deliveries map[*ledger.Member]int64) {
 	deliveries = map[*ledger.Member]int64{}
-	const most = 60 // more than that is an outage, and each costs a pass over the deliveries
+	const maxItems = 60 // more than that is an outage, and each costs a pass over the deliveries
 	for _, account := range v.Accounts[t] {
 		worst := repeatedlyAbandonedRanges(account, v.Abandoned[account.Partition])
-		for _, records := range worst[:min(len(worst), most/max(len(v.Accounts[t]), 3)+1)] {
+		for _, records := range worst[:min(len(worst), maxItems/max(len(v.Accounts[t]), 3)+1)] {
 			own := slices.DeleteFunc(slices.Clone(v.Abandoned[account.Partition]), func(d ledger.Abandoned) bool {
 				return d.Last < records.First || d.First > records.First
 			})
@@ -35,7 +35,7 @@ func findPoisonRecords(
 			// time for other records to succeed
 			around := ledger.Span{From: first.Acquired, To: last.End.Add(2 * micros.Minute)}
 			others := int64(len(abandonedBatches(v, t, around)) - len(own))
-			if allExpiredDuringOverloads(floods, own) || !failedMoreThanOtherRecords(v, t, own, around, others) {
+			if allExpiredDuringOverloads(overloads, own) || !failedMoreThanOtherRecords(v, t, own, around, others) {
 				continue
 			}
 

@@ -94,13 +94,13 @@ func summarizeInjectedFaults(v *ledger.View) (all []Injection) {
 
 	byRule := map[string]*sum{}
 	for _, s := range v.Streams {
-		for key, struck := range s.Injections {
-			if struck.To < v.From {
+		for key, injected := range s.Injections {
+			if injected.To < v.From {
 				continue
 			}
 			one := cmp.Or(byRule[key.Rule], &sum{groups: map[string]bool{}, proxies: map[string]bool{}})
-			one.Span = one.With(struck.Span)
-			one.Times += struck.Times
+			one.Span = one.With(injected.Span)
+			one.Times += injected.Times
 			one.groups[key.Group] = true
 			one.proxies[coverage.ProxyOf(s.ID)] = true
 			byRule[key.Rule] = one

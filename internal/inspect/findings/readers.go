@@ -49,7 +49,7 @@ func hasMember(members []*ledger.Member, id string) bool {
 // topicsWithoutReader returns the topics that no known member reads, apart from the leaving members and members that a
 // rule has removed.
 func topicsWithoutReader(v *ledger.View, group string, topics []string, leaving []*ledger.Member) []string {
-	takeOuts := slices.DeleteFunc(slices.Clone(v.LimitsByGroup[group]), func(l *limitlog.Limit) bool {
+	removals := slices.DeleteFunc(slices.Clone(v.LimitsByGroup[group]), func(l *limitlog.Limit) bool {
 		return !l.Leave || l.State != limitlog.Active
 	})
 	read := map[string]bool{}
@@ -60,10 +60,10 @@ func topicsWithoutReader(v *ledger.View, group string, topics []string, leaving 
 		// A member that keeps restarting is listed under an id that the log does not have yet.
 		mayBeSuccessor := !hasMember(v.ByGroup[group], m.ID) &&
 			slices.ContainsFunc(leaving, func(o *ledger.Member) bool { return o.Client.ID == m.ClientID })
-		takenOut := slices.ContainsFunc(takeOuts, func(l *limitlog.Limit) bool {
+		isRemoved := slices.ContainsFunc(removals, func(l *limitlog.Limit) bool {
 			return limitAppliesToListedMember(v, l, m)
 		})
-		if !hasMember(leaving, m.ID) && !mayBeSuccessor && !takenOut {
+		if !hasMember(leaving, m.ID) && !mayBeSuccessor && !isRemoved {
 			for _, topic := range m.Subscribed {
 				read[topic] = true
 			}
@@ -71,10 +71,10 @@ func topicsWithoutReader(v *ledger.View, group string, topics []string, leaving 
 	}
 
 	for _, m := range v.ByGroup[group] {
-		takenOut := slices.ContainsFunc(takeOuts, func(l *limitlog.Limit) bool {
+		isRemoved := slices.ContainsFunc(removals, func(l *limitlog.Limit) bool {
 			return v.LimitApplies(l, m, v.Present())
 		})
-		remains := !hasMember(leaving, m.ID) && !v.IsGone(m) && !takenOut
+		remains := !hasMember(leaving, m.ID) && !v.IsGone(m) && !isRemoved
 		if !known && remains {
 			for _, s := range m.Series {
 				read[s.Topic.Title()] = true

@@ -70,7 +70,7 @@ func TestBlockedStaysWhileThePeerWorks(t *testing.T) {
 			Lag:     new(int64(100)),
 		}
 
-		brokers := &sharelag.Survey{
+		brokers := &sharelag.Snapshot{
 			At:     Time(until),
 			Groups: map[string]*sharelag.Group{"billing": {Partitions: []sharelag.Partition{p}}},
 		}

@@ -118,7 +118,7 @@ func describeRefusedClients(v *ledger.View, r *ledger.Refusals) string {
 // unconfirmedRefusalNotes returns notes about the refusals that a client without rights can cause. Groups with members
 // come first.
 func unconfirmedRefusalNotes(v *ledger.View) (notes []string) {
-	const most = 10
+	const maxItems = 10
 	groups := slices.Sorted(maps.Keys(v.Refused))
 	slices.SortStableFunc(groups, func(a, b string) int {
 		return cmp.Or(len(v.ByGroup[b])-len(v.ByGroup[a]), cmp.Compare(v.Refused[b][0].Count, v.Refused[a][0].Count))
@@ -129,7 +129,7 @@ func unconfirmedRefusalNotes(v *ledger.View) (notes []string) {
 			if r.ConcernsGroup || (isTransientErrorCode(r.Code) && r.Streak.To == 0) {
 				continue
 			}
-			if len(notes) == most {
+			if len(notes) == maxItems {
 				return append(notes,
 					"Other clients were refused, too: --group NAME shows the refused clients of a group.")
 			}

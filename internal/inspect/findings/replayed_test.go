@@ -139,6 +139,6 @@ func TestKilledAtALimitThatOnlyTheBrokersKnow(t *testing.T) {
 	wantList(t, l, ledger.Options{}, outside, ledger.OutcomeUnknown, "0-9 end_not_logged true")
 
 	billing := &sharelag.Group{Config: sharelag.Config{sharelag.DeliveryLimit: "2"}}
-	outside.Brokers = &sharelag.Survey{At: Time(100), Groups: map[string]*sharelag.Group{"billing": billing}}
+	outside.Brokers = &sharelag.Snapshot{At: Time(100), Groups: map[string]*sharelag.Group{"billing": billing}}
 	wantList(t, l, ledger.Options{}, outside, ledger.OutcomeLost, "0-9 end_not_logged true")
 }

@@ -20,7 +20,7 @@ func TestBlocked(t *testing.T) {
 		told := &sharelag.Group{
 			Partitions: []sharelag.Partition{{Topic: "orders", TopicID: TopicID("orders"), Start: start, Lag: &lag}},
 		}
-		return ledger.ExternalFacts{Brokers: &sharelag.Survey{Groups: map[string]*sharelag.Group{"billing": told}}}
+		return ledger.ExternalFacts{Brokers: &sharelag.Snapshot{Groups: map[string]*sharelag.Group{"billing": told}}}
 	}
 
 	// In each case, pod-a renews offset 0 from time 0 until the log ends. The lock is 10 s.

@@ -22,7 +22,7 @@ func (a *Analyzer) Series(group string) *timeline.Series {
 	}
 
 	s := v.TimelineOf(topics)
-	say := func(format string, items []string) {
+	addContext := func(format string, items []string) {
 		if len(items) > 0 {
 			s.Context = append(s.Context, fmt.Sprintf(format, strings.Join(items, "; ")))
 		}
@@ -41,8 +41,8 @@ func (a *Analyzer) Series(group string) *timeline.Series {
 		}
 	}
 
-	say("Clients: %s.", clients.formatGroups())
-	say("Other groups that read its topics: %s.", otherGroupsReadingTopics(v, topics).formatGroups())
+	addContext("Clients: %s.", clients.formatGroups())
+	addContext("Other groups that read its topics: %s.", otherGroupsReadingTopics(v, topics).formatGroups())
 	g := v.BrokerGroup(topics[0])
 	if g == nil {
 		return s
@@ -57,11 +57,11 @@ func (a *Analyzer) Series(group string) *timeline.Series {
 		members.add(what, displayName(m.ClientID))
 	}
 
-	say("The brokers list "+english.GroupedCount(int64(len(g.Members)), "member")+": %s.", members.formatGroups())
-	say("Settings of the group: %s.", formatSettings(g.Config))
+	addContext("The brokers list "+english.GroupedCount(int64(len(g.Members)), "member")+": %s.", members.formatGroups())
+	addContext("Settings of the group: %s.", formatSettings(g.Config))
 	for _, t := range topics {
 		if settings := formatSettings(v.Brokers.Topics[t.Name]); settings != nil && !v.Deleted[t] {
-			say("Settings of %s.", []string{displayName(t.Name) + ": " + strings.Join(settings, "; ")})
+			addContext("Settings of %s.", []string{displayName(t.Name) + ": " + strings.Join(settings, "; ")})
 		}
 		s.Context = slices.Concat(s.Context, describeUnloggedMembers(v, t, g), describeDownBrokers(v, t))
 	}
@@ -84,8 +84,8 @@ func otherGroupsReadingTopics(v *ledger.View, topics []*ledger.Topic) groupedNam
 			}
 		}
 
-		told := cmp.Or(v.Brokers, &sharelag.Survey{})
-		for _, groups := range []map[string]*sharelag.Group{told.Groups, told.Others} {
+		reported := cmp.Or(v.Brokers, &sharelag.Snapshot{})
+		for _, groups := range []map[string]*sharelag.Group{reported.Groups, reported.Others} {
 			for group, g := range groups {
 				for _, m := range g.Members {
 					if slices.Contains(m.Subscribed, t.Name) {
@@ -113,10 +113,10 @@ type groupedNames map[string][]string
 func (n groupedNames) add(key, item string) { n[key] = append(n[key], item) }
 
 func (n groupedNames) formatGroups() (all []string) {
-	const most = 20
+	const maxItems = 20
 	for _, key := range slices.Sorted(maps.Keys(n)) {
-		if len(all) == most {
-			return append(all, english.GroupedCount(int64(len(n)-most), "other"))
+		if len(all) == maxItems {
+			return append(all, english.GroupedCount(int64(len(n)-maxItems), "other"))
 		}
 		slices.Sort(n[key])
 		all = append(all, key+" ("+joinFirstFew(slices.Compact(n[key]))+")")

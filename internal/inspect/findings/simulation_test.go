@@ -381,7 +381,7 @@ func TestSimulatedMixesOfFaults(t *testing.T) {
 
 // brokers returns what brokers would say at the end, and how many records wait and are unseen behind the first
 // delivery.
-func (s *simulation) brokers() (survey *sharelag.Survey, waiting, unseen int64) {
+func (s *simulation) brokers() (survey *sharelag.Snapshot, waiting, unseen int64) {
 	survey = flow{members: len(s.pods)}.survey(simulated)
 	g := survey.Groups["billing"]
 	for i, pod := range s.pods {

@@ -85,9 +85,9 @@ func joinWithAnd(phrases []string) string {
 
 // joinFirstFew is like joinWithAnd, but ends a long list with "and N others".
 func joinFirstFew(phrases []string) string {
-	const most = 4
-	if len(phrases) > most {
-		phrases = append(phrases[:most-1:most-1], english.GroupedCount(int64(len(phrases)-most+1), "other"))
+	const maxItems = 4
+	if len(phrases) > maxItems {
+		phrases = append(phrases[:maxItems-1:maxItems-1], english.GroupedCount(int64(len(phrases)-maxItems+1), "other"))
 	}
 	return joinWithAnd(phrases)
 }

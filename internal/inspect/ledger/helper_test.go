@@ -48,13 +48,13 @@ func expectBalance(t *testing.T, v *View, want Balance) {
 }
 
 // survey returns what the brokers say about partition 0 of orders in the group billing.
-func survey(at float64, start, lag, end int64) *sharelag.Survey {
+func survey(at float64, start, lag, end int64) *sharelag.Snapshot {
 	p := sharelag.Partition{
 		Group: "billing", Topic: "orders", TopicID: logtest.TopicID("orders"), Start: start, Lag: &lag,
 		Log: &sharelag.Log{End: end},
 	}
 	g := &sharelag.Group{Described: true, State: "Empty", Partitions: []sharelag.Partition{p}}
-	return &sharelag.Survey{At: logtest.Time(at), Groups: map[string]*sharelag.Group{"billing": g}}
+	return &sharelag.Snapshot{At: logtest.Time(at), Groups: map[string]*sharelag.Group{"billing": g}}
 }
 
 // deliverAgain lets a member release some records until it gets them for the nth time, at the time n.

@@ -262,7 +262,7 @@ func (ledger *Ledger) getOrAddMember(e *story.Event) *Member {
 		m.NoAddress = e.Actor.AddressSource == "omitted"
 		m.FirstSeen = at
 		m.Software = strings.Clone(e.Actor.Claimed.Software)
-		origin.logsFetches = origin.logsFetches || release.Of(e.Proxy.Version).Has(release.FetchLines)
+		origin.logsFetches = origin.logsFetches || release.Parse(e.Proxy.Version).Has(release.FetchEvents)
 	}
 
 	m.FirstSeen = min(m.FirstSeen, at)

@@ -365,7 +365,7 @@ func (v *View) BrokersLostStartOffset(account *Account) bool {
 	if account.LastAccept == 0 || v.QueriedAt <= account.LastAccept.Add(noticeDelay) {
 		return false
 	}
-	if v.Brokers.Lacks(account.Topic.Group.Name) {
+	if v.Brokers.IsGroupMissing(account.Topic.Group.Name) {
 		p := v.Brokers.WithoutGroup(account.Topic.ID, account.Index)
 		mayHaveNewRecords := p != nil && (p.Log == nil || p.Log.End > account.DeliveredEnd())
 		return mayHaveNewRecords && !v.hasActiveMembers(account.Topic)

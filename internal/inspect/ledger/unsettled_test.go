@@ -134,7 +134,7 @@ func TestRetentionDeletesWaitingRecords(t *testing.T) {
 func TestBrokersOfAnEmptyGroupContradictTheLog(t *testing.T) {
 	for name, c := range map[string]struct {
 		script  func(logtest.Consumer)
-		brokers *sharelag.Survey
+		brokers *sharelag.Snapshot
 		want    Balance
 	}{
 		"its holder was killed": {func(m logtest.Consumer) { m.Deliver(3, 1, 1, 1) }, survey(4, 1, 1, 2), unknown},
@@ -199,7 +199,7 @@ func TestGroupIsDeletedWithABacklog(t *testing.T) {
 			m.Control(3, `"kind":"stop"`)
 		}
 
-		brokers := &sharelag.Survey{
+		brokers := &sharelag.Snapshot{
 			At: logtest.Time(60), Groups: map[string]*sharelag.Group{"billing": {Missing: true}},
 			Ends: []sharelag.Partition{{TopicID: logtest.TopicID(c.topic), Log: c.log}},
 		}

@@ -54,9 +54,9 @@ func (r *Run) IsUnresponsive(now, eventTime time.Time) bool {
 }
 
 // MarkSeen records the time of an entry of the index that the run has written itself.
-func (r *Run) MarkSeen(stored time.Time) {
-	if stored.After(r.LastSeenAt) {
-		r.LastSeenAt = stored
+func (r *Run) MarkSeen(storedAt time.Time) {
+	if storedAt.After(r.LastSeenAt) {
+		r.LastSeenAt = storedAt
 	}
 }
 
@@ -131,23 +131,23 @@ func (r *Run) recordStatus(s *proxystatus.Status, seq uint64, at time.Time) {
 	}
 }
 
-func (r *Run) recordHeartbeat(e audittopic.Entry, stored time.Time) {
-	r.MarkSeen(stored)
-	r.firstEventAt = cmp.Or(r.firstEventAt, stored)
+func (r *Run) recordHeartbeat(e audittopic.Entry, storedAt time.Time) {
+	r.MarkSeen(storedAt)
+	r.firstEventAt = cmp.Or(r.firstEventAt, storedAt)
 	r.Stopped = r.Stopped || e.Stopped
 	for _, group := range e.Groups {
 		r.AddGroup(group)
 	}
-	if !stored.Before(r.LastHeartbeatAt) {
-		r.LastHeartbeatAt = stored
+	if !storedAt.Before(r.LastHeartbeatAt) {
+		r.LastHeartbeatAt = storedAt
 		r.heartbeatListsGroups = len(e.Groups) > 0
 	}
 }
 
-func (r *Run) markReplaced(stored time.Time) {
+func (r *Run) markReplaced(storedAt time.Time) {
 	r.Killed = true
 	r.journalTakenOver = true
-	if r.ReplacedAt.IsZero() || stored.Before(r.ReplacedAt) {
-		r.ReplacedAt = stored
+	if r.ReplacedAt.IsZero() || storedAt.Before(r.ReplacedAt) {
+		r.ReplacedAt = storedAt
 	}
 }

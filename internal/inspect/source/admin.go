@@ -22,8 +22,8 @@ type adminSource struct {
 }
 
 // Admin returns a Source for the recent and all later lines of the proxy whose admin port has this base URL.
-func Admin(ctx context.Context, base string, warn Warn) Source {
-	return &adminSource{ctx: ctx, baseURL: base, warn: warn, lastBacklogSeq: map[string]uint64{}}
+func Admin(ctx context.Context, baseURL string, warn Warn) Source {
+	return &adminSource{ctx: ctx, baseURL: baseURL, warn: warn, lastBacklogSeq: map[string]uint64{}}
 }
 
 // Next implements Source.
@@ -76,18 +76,18 @@ func (a *adminSource) openEventStream() error {
 		return err
 	}
 
-	answer, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(r) // without a proxy from the environment
+	resp, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(r) // without a proxy from the environment
 	if err != nil {
 		return fmt.Errorf("no ackproxy responds at %s: %w (use --admin to set its address, or name its audit files)",
 			r.Host, err)
 	}
-	if answer.StatusCode != http.StatusOK {
-		said, _ := io.ReadAll(io.LimitReader(answer.Body, 500))
-		answer.Body.Close()
-		return fmt.Errorf("%s responds with %s: %s", r.Host, answer.Status, bytes.TrimSpace(said))
+	if resp.StatusCode != http.StatusOK {
+		body, _ := io.ReadAll(io.LimitReader(resp.Body, 500))
+		resp.Body.Close()
+		return fmt.Errorf("%s responds with %s: %s", r.Host, resp.Status, bytes.TrimSpace(body))
 	}
 
-	a.lines = newReader(answer.Body, a.warn)
+	a.lines = newReader(resp.Body, a.warn)
 	return nil
 }
 

@@ -81,17 +81,17 @@ func (u *unwrapper) appendEventsFromValue(dst, value []byte, level int) []byte {
 
 // appendEventsFromObject reads an object: a collector's record, or an audit event that a pipeline has written again.
 func (u *unwrapper) appendEventsFromObject(dst, object []byte, level int) []byte {
-	members := parseObjectFields(object)
+	fields := parseObjectFields(object)
 	before := u.eventCount
 
 	// a collector may add a level and a time to it
-	isEnvelope := members["ackproxy"] != nil || members["ackproxy.type"] != nil
+	isEnvelope := fields["ackproxy"] != nil || fields["ackproxy.type"] != nil
 	// the program's own log, which repeats what plugins print
-	if members["level"] != nil && members["time"] != nil && !isEnvelope {
-		delete(members, "message")
+	if fields["level"] != nil && fields["time"] != nil && !isEnvelope {
+		delete(fields, "message")
 	}
 
-	if string(members["MESSAGE"]) == "null" {
+	if string(fields["MESSAGE"]) == "null" {
 		if u.unreadable == 0 {
 			u.warnf("journalctl has left out a long message: run it with --all")
 		}
@@ -99,7 +99,7 @@ func (u *unwrapper) appendEventsFromObject(dst, object []byte, level int) []byte
 	}
 
 	for _, field := range messageFields {
-		if m := members[field]; m != nil {
+		if m := fields[field]; m != nil {
 			dst = u.appendEventsFromValue(dst, m, level+1)
 			if u.eventCount > before {
 				return dst
@@ -107,8 +107,8 @@ func (u *unwrapper) appendEventsFromObject(dst, object []byte, level int) []byte
 		}
 	}
 
-	switch version, _ := strconv.Atoi(string(bytes.TrimSuffix(members["v"], []byte(".0")))); {
-	case members["type"] == nil:
+	switch version, _ := strconv.Atoi(string(bytes.TrimSuffix(fields["v"], []byte(".0")))); {
+	case fields["type"] == nil:
 	case version > event.Version:
 		u.eventCount++
 		if !u.warnedNewer {
@@ -122,7 +122,7 @@ func (u *unwrapper) appendEventsFromObject(dst, object []byte, level int) []byte
 			_ = json.Compact(&line, object) // parseObjectFields has found it valid
 			return u.appendEvent(dst, line.Bytes())
 		}
-		if line := restoreCanonicalEvent(object, members); line != nil {
+		if line := restoreCanonicalEvent(object, fields); line != nil {
 			return u.appendEvent(dst, line)
 		}
 	}

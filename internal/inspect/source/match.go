@@ -54,7 +54,7 @@ func (s *searcher) searchLine(text []byte) {
 	}
 
 	s.recordDeliveryCount(target.Group, line.HighestCount())
-	if line.Unanswered() {
+	if line.IsUnansweredAck() {
 		s.retainUnansweredAck(text)
 	}
 
@@ -88,8 +88,8 @@ func (s *searcher) searchLine(text []byte) {
 // retainUnansweredAck keeps the latest acknowledgements without a response. Their fetches may have taken any record of
 // their group.
 func (s *searcher) retainUnansweredAck(line []byte) {
-	const most = 1024
-	if len(s.unanswered) == most {
+	const maxRetained = 1024
+	if len(s.unanswered) == maxRetained {
 		s.unanswered = s.unanswered[1:]
 	}
 	s.unanswered = append(s.unanswered, bytes.Clone(line))

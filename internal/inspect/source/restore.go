@@ -17,7 +17,7 @@ import (
 // looksLikeOriginalEvent reports whether a text has the outline of one whole line as ackproxy writes it. It does not
 // parse, because it runs for every line. A false negative costs only time.
 func looksLikeOriginalEvent(line []byte) bool {
-	if !auditline.InOrder(line) || bytes.Count(line, []byte("{")) != bytes.Count(line, []byte("}")) ||
+	if !auditline.HasCanonicalPrefix(line) || bytes.Count(line, []byte("{")) != bytes.Count(line, []byte("}")) ||
 		bytes.Contains(line[len(lineStart):], []byte(`v":1,`)) {
 		return false
 	}
@@ -32,13 +32,13 @@ func looksLikeOriginalEvent(line []byte) bool {
 
 // restoreCanonicalEvent writes a line again with the order of keys, the spacing and the times of ackproxy, and without
 // the fields that a collector has added. It returns nil if the result is no event.
-func restoreCanonicalEvent(object []byte, members map[string]json.RawMessage) []byte {
+func restoreCanonicalEvent(object []byte, fields map[string]json.RawMessage) []byte {
 	var line bytes.Buffer
-	if json.Compact(&line, object) != nil || !auditline.InOrder(line.Bytes()) || !isValidEvent(line.Bytes()) {
+	if json.Compact(&line, object) != nil || !auditline.HasCanonicalPrefix(line.Bytes()) || !isValidEvent(line.Bytes()) {
 		known := map[string]any{}
 		for _, key := range eventShape.keys {
 			var value any
-			d := json.NewDecoder(bytes.NewReader(members[key]))
+			d := json.NewDecoder(bytes.NewReader(fields[key]))
 			d.UseNumber()
 			if d.Decode(&value) == nil {
 				known[key] = value

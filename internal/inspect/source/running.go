@@ -37,9 +37,9 @@ type RunningProxy struct {
 }
 
 // QueryRunningProxy queries the admin port that has this base URL, and looks for the proxy's files.
-func QueryRunningProxy(ctx context.Context, base string, warn Warn) (*RunningProxy, error) {
-	r := &RunningProxy{OnThisMachine: IsOnThisMachine(base)}
-	recent := Backlog(Admin(ctx, base, warn))
+func QueryRunningProxy(ctx context.Context, baseURL string, warn Warn) (*RunningProxy, error) {
+	r := &RunningProxy{OnThisMachine: IsOnThisMachine(baseURL)}
+	recent := Backlog(Admin(ctx, baseURL, warn))
 	defer recent.Close()
 
 	err := Each(recent, func(b Batch) error {
@@ -68,7 +68,7 @@ func QueryRunningProxy(ctx context.Context, base string, warn Warn) (*RunningPro
 		}
 	}
 
-	r.Sinks = querySinks(ctx, base)
+	r.Sinks = querySinks(ctx, baseURL)
 	for _, path := range r.Sinks.Files {
 		r.Files, r.FilesErr = findLogFilesWithStream(path, stream)
 		if r.FilesErr == nil {
@@ -79,8 +79,8 @@ func QueryRunningProxy(ctx context.Context, base string, warn Warn) (*RunningPro
 }
 
 // IsOnThisMachine reports whether the base URL of an admin port has a loopback address.
-func IsOnThisMachine(base string) bool {
-	parsed, err := url.Parse(base)
+func IsOnThisMachine(baseURL string) bool {
+	parsed, err := url.Parse(baseURL)
 	if err != nil {
 		return false
 	}
@@ -89,19 +89,19 @@ func IsOnThisMachine(base string) bool {
 }
 
 // querySinks returns nothing for an older release, and for another machine, which must not choose files on this one.
-func querySinks(ctx context.Context, base string) (sinks Sinks) {
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, base+"/sinks", nil)
-	if err != nil || !IsOnThisMachine(base) {
+func querySinks(ctx context.Context, baseURL string) (sinks Sinks) {
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, baseURL+"/sinks", nil)
+	if err != nil || !IsOnThisMachine(baseURL) {
 		return Sinks{}
 	}
 
-	answer, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(request)
+	resp, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(request)
 	if err != nil {
 		return Sinks{}
 	}
-	defer answer.Body.Close()
+	defer resp.Body.Close()
 
-	if answer.StatusCode != http.StatusOK || json.NewDecoder(io.LimitReader(answer.Body, 1<<20)).Decode(&sinks) != nil {
+	if resp.StatusCode != http.StatusOK || json.NewDecoder(io.LimitReader(resp.Body, 1<<20)).Decode(&sinks) != nil {
 		return Sinks{}
 	}
 	return sinks

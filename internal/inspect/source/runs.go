@@ -35,8 +35,8 @@ func (s *searcher) recordSeq(line *auditline.Line) {
 	if !bytes.Equal(stream, s.stream) {
 		s.stream = stream
 		s.currentRange = nil
-		if runs := s.seqRanges[string(stream)]; len(runs) > 0 {
-			s.currentRange = runs[len(runs)-1]
+		if seqRanges := s.seqRanges[string(stream)]; len(seqRanges) > 0 {
+			s.currentRange = seqRanges[len(seqRanges)-1]
 		}
 	}
 
@@ -58,9 +58,9 @@ type Stream struct {
 
 // Streams returns the streams that were read, in order of their ids.
 func (search *Search) Streams() (all []Stream) {
-	for id, runs := range search.found.seqRanges {
+	for id, seqRanges := range search.found.seqRanges {
 		s := Stream{ID: unescapeJSONString(id)}
-		for _, r := range runs {
+		for _, r := range seqRanges {
 			if from := r.from.toTime(); s.From.IsZero() || from.Before(s.From) {
 				s.From = from
 			}
@@ -80,8 +80,8 @@ func unescapeJSONString(content string) string { return auditline.Unquote([]byte
 
 // Has reports whether the line of a stream with a number was read.
 func (search *Search) Has(stream string, seq uint64) bool {
-	for id, runs := range search.found.seqRanges {
-		if unescapeJSONString(id) == stream && slices.ContainsFunc(runs, func(r *seqRange) bool {
+	for id, seqRanges := range search.found.seqRanges {
+		if unescapeJSONString(id) == stream && slices.ContainsFunc(seqRanges, func(r *seqRange) bool {
 			return r.first <= seq && seq <= r.last
 		}) {
 			return true
@@ -92,10 +92,10 @@ func (search *Search) Has(stream string, seq uint64) bool {
 
 // Holes returns the ranges of missing lines inside the streams, in order of time.
 func (search *Search) Holes() (holes []coverage.Gap) {
-	for stream, runs := range search.found.seqRanges {
-		slices.SortFunc(runs, func(a, b *seqRange) int { return cmp.Compare(a.first, b.first) })
-		before := runs[0]
-		for _, r := range runs[1:] {
+	for stream, seqRanges := range search.found.seqRanges {
+		slices.SortFunc(seqRanges, func(a, b *seqRange) int { return cmp.Compare(a.first, b.first) })
+		before := seqRanges[0]
+		for _, r := range seqRanges[1:] {
 			if r.first > before.last+1 {
 				holes = append(holes, coverage.MissingEvents(unescapeJSONString(stream), r.first-before.last-1,
 					before.to.toTime(), r.from.toTime()))

@@ -188,8 +188,8 @@ func (search *Search) mergeResults(f *searchResults) {
 		search.found.topicIDs[id] = true
 	}
 
-	for stream, runs := range f.seqRanges {
-		search.found.seqRanges[stream] = append(search.found.seqRanges[stream], runs...)
+	for stream, seqRanges := range f.seqRanges {
+		search.found.seqRanges[stream] = append(search.found.seqRanges[stream], seqRanges...)
 	}
 }
 

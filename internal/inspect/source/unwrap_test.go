@@ -115,7 +115,7 @@ func TestPipelines(t *testing.T) {
 		}
 
 		for i, want := range lines {
-			if sortKeys(got[i]) != sortKeys(want) || !auditline.InOrder([]byte(got[i])) ||
+			if sortKeys(got[i]) != sortKeys(want) || !auditline.HasCanonicalPrefix([]byte(got[i])) ||
 				name[0] == '=' && got[i] != want {
 				t.Errorf("%s:\n%s\nwant\n%s", name, got[i], want)
 				break

@@ -158,7 +158,7 @@ func factFromAcquire(e *Event, offset int64) (fact, bool) {
 var notLeaderErrors = []string{"UNKNOWN_TOPIC_OR_PARTITION", "NOT_LEADER_OR_FOLLOWER", "FENCED_LEADER_EPOCH"}
 
 func factFromAck(e *Event, offset int64) (fact, bool) {
-	asked, sent := e.Ack.Types(offset)
+	clientType, sent := e.Ack.Types(offset)
 	k, known := ackKinds[sent]
 	if !known {
 		k = kindOtherAck
@@ -174,7 +174,7 @@ func factFromAck(e *Event, offset int64) (fact, bool) {
 	f.setFlagIf(flagTransactional, e.Request.Carrier == event.CarrierTransaction)
 	hasNoDelivery := !seen && e.Ack.DeliveryOmitted == 0
 	f.setFlagIf(flagNotHeld, hasNoDelivery && (f.hasAny(flagRecovered) || slices.Contains(e.Anomalies, "ack_not_held")))
-	f.setFlagIf(flagHadRecord, k == kindGap && (asked != sent || slices.Contains(e.Anomalies, "gap_over_delivered")))
+	f.setFlagIf(flagHadRecord, k == kindGap && (clientType != sent || slices.Contains(e.Anomalies, "gap_over_delivered")))
 	f.setDeadLetterFlags(e.DeadLetter(offset))
 
 	if k == kindRenew && e.Time.Reply != nil && e.Ack.LockTimeoutMs > 0 {
@@ -184,7 +184,7 @@ func factFromAck(e *Event, offset int64) (fact, bool) {
 	for i := range e.Policy {
 		f.delayMs += int32(e.Policy[i].ForwardMs)
 	}
-	return f, asked != ""
+	return f, clientType != ""
 }
 
 func factFromLapse(e *Event, offset int64) (fact, bool) {
@@ -200,12 +200,12 @@ func factFromLapse(e *Event, offset int64) (fact, bool) {
 }
 
 func factFromDeadLetter(e *Event, offset int64) (fact, bool) {
-	letter := e.DeadLetter(offset)
-	if letter == nil {
+	deadLetter := e.DeadLetter(offset)
+	if deadLetter == nil {
 		return fact{}, false
 	}
-	f := newFact(kindDeadLetter, e, event.Delivery{Count: letter.DeliveryCount}, event.Limit{})
-	f.setDeadLetterFlags(letter)
+	f := newFact(kindDeadLetter, e, event.Delivery{Count: deadLetter.DeliveryCount}, event.Limit{})
+	f.setDeadLetterFlags(deadLetter)
 	return f, true
 }
 

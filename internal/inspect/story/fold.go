@@ -125,13 +125,13 @@ func unfoldDelivery(stretches []Stretch[*Delivery], wanted *Delivery) []Stretch[
 }
 
 // collapseMiddleGaps replaces the middle of a long list of gaps with one gap that covers their time.
-func collapseMiddleGaps(lacks []coverage.Gap) []coverage.Gap {
+func collapseMiddleGaps(gaps []coverage.Gap) []coverage.Gap {
 	const edge = 10
-	if len(lacks) < 2*edge+minOmitted {
-		return lacks
+	if len(gaps) < 2*edge+minOmitted {
+		return gaps
 	}
 
-	middle := lacks[edge : len(lacks)-edge]
+	middle := gaps[edge : len(gaps)-edge]
 	all := coverage.Gap{
 		What:  fmt.Sprintf("what %d more gaps hide", len(middle)),
 		From:  middle[0].From,
@@ -152,5 +152,5 @@ func collapseMiddleGaps(lacks []coverage.Gap) []coverage.Gap {
 		}
 	}
 
-	return slices.Concat(lacks[:edge], []coverage.Gap{all}, lacks[len(lacks)-edge:])
+	return slices.Concat(gaps[:edge], []coverage.Gap{all}, gaps[len(gaps)-edge:])
 }

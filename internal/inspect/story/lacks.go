@@ -8,16 +8,16 @@ import (
 )
 
 // findMissingDeliveries returns the deliveries that are missing from the log, and those without an end.
-func (s *Story) findMissingDeliveries() (lacks []coverage.Gap) {
+func (s *Story) findMissingDeliveries() (gaps []coverage.Gap) {
 	before := 0
 	for _, d := range s.Deliveries {
 		switch missing := d.Count - before - 1; {
 		case d.Count == 0:
 			continue
 		case missing == 1:
-			lacks = append(lacks, coverage.Gap{What: fmt.Sprintf("delivery %d", d.Count-1), To: d.Began()})
+			gaps = append(gaps, coverage.Gap{What: fmt.Sprintf("delivery %d", d.Count-1), To: d.Began()})
 		case missing > 1:
-			lacks = append(lacks, coverage.Gap{
+			gaps = append(gaps, coverage.Gap{
 				What: fmt.Sprintf("deliveries %d to %d", before+1, d.Count-1),
 				To:   d.Began(),
 			})
@@ -28,7 +28,7 @@ func (s *Story) findMissingDeliveries() (lacks []coverage.Gap) {
 
 	for i, d := range s.Deliveries[:slices.Index(s.Deliveries, s.Last)] {
 		if next := s.Deliveries[i+1]; d.Count > 0 && d.State == Acquired && next.Count != d.Count {
-			lacks = append(lacks, coverage.Gap{
+			gaps = append(gaps, coverage.Gap{
 				What:  fmt.Sprintf("how delivery %d ended", d.Count),
 				From:  d.Began(),
 				To:    next.Began(),
@@ -37,5 +37,5 @@ func (s *Story) findMissingDeliveries() (lacks []coverage.Gap) {
 		}
 	}
 
-	return lacks
+	return gaps
 }

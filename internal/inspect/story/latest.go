@@ -59,8 +59,8 @@ func (l Latest) DeadLetter(e *Event, offset int64) Latest {
 	return l.withFact(factFromDeadLetter(e, offset))
 }
 
-func (l Latest) withFact(f fact, concerned bool) Latest {
-	if !concerned || f.isUnconfirmedClaim() {
+func (l Latest) withFact(f fact, coversOffset bool) Latest {
+	if !coversOffset || f.isUnconfirmedClaim() {
 		return l
 	}
 
@@ -107,7 +107,7 @@ func keepMostImportantHalf(facts []*fact) []*fact {
 // summarizeAsLatest returns the result of all deliveries.
 func (history *leaseHistory) summarizeAsLatest() Latest {
 	l := Latest{state: Unknown, cause: EventsMissing}
-	if d, stray := history.stateDecidingLease(); d != nil {
+	if d, hasUnmatchedAck := history.stateDecidingLease(); d != nil {
 		l = Latest{
 			Since:            d.acquiredAt,
 			Until:            d.lockEnd,
@@ -133,12 +133,12 @@ func (history *leaseHistory) summarizeAsLatest() Latest {
 			l.state = Lapsed
 			l.cause = NoCause
 			l.flags |= flagAtLimit
-		case d.state == Acquired && d.hasAny(flagLockExpired) && !stray: // the event about the lapse is still to come
+		case d.state == Acquired && d.hasAny(flagLockExpired) && !hasUnmatchedAck: // the event about the lapse is still to come
 			l.state = Lapsed
 		case d.endedAtDeliveryLimit(), d.deliveryCount == 0 && d.state == Released &&
 			l.minDeliveryCount == cmp.Or(d.deliveryLimit, defaultDeliveryLimit):
 			l.flags |= flagAtLimit
-		case stray && !d.state.Settled():
+		case hasUnmatchedAck && !d.state.Settled():
 			l.state = Unknown
 			l.cause = NotHeld
 		}

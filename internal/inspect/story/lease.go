@@ -123,8 +123,8 @@ func (l *lease) applyAck(f *fact) (late bool) {
 }
 
 // markUnknown makes the state unknown. If the record may be settled, the end of the lease will not clear that up.
-func (l *lease) markUnknown(why Cause, maySettle bool) {
-	l.state, l.cause, l.mayBeSettled = Unknown, cmp.Or(l.cause, why), l.mayBeSettled || maySettle
+func (l *lease) markUnknown(cause Cause, maySettle bool) {
+	l.state, l.cause, l.mayBeSettled = Unknown, cmp.Or(l.cause, cause), l.mayBeSettled || maySettle
 }
 
 // applyConfirmedAck applies an acknowledgement that the broker has applied.

@@ -49,9 +49,9 @@ func (l *Log) SetLimits(reports *limitlog.Reports, events []*Event, gone ...stri
 }
 
 // matchingGroupLimits returns the limits of a group that pass a test.
-func (l *Log) matchingGroupLimits(group string, test func(*limitlog.Limit) bool) (found []*limitlog.Limit) {
+func (l *Log) matchingGroupLimits(group string, matches func(*limitlog.Limit) bool) (found []*limitlog.Limit) {
 	for _, limit := range l.Limits {
-		if limit.Group == group && test(limit) {
+		if limit.Group == group && matches(limit) {
 			found = append(found, limit)
 		}
 	}
@@ -80,10 +80,10 @@ func (u *Undelivered) Limits() []*limitlog.Limit {
 }
 
 // hasActiveLimit reports whether an active limit on the group passes a test.
-func (u *Undelivered) hasActiveLimit(test func(*limitlog.Limit) bool) bool {
+func (u *Undelivered) hasActiveLimit(matches func(*limitlog.Limit) bool) bool {
 	return u.Log != nil && slices.ContainsFunc(u.Log.Limits, func(l *limitlog.Limit) bool {
 		isEnforced := l.State == limitlog.Active && !l.DryRun
-		return l.Group == u.Record.Group && isEnforced && test(l)
+		return l.Group == u.Record.Group && isEnforced && matches(l)
 	})
 }
 

@@ -138,18 +138,18 @@ func pickNextStream(streams [][]*lease, previous *lease) (best int) {
 		}
 	}
 
-	lowest := int16(0) // the lowest delivery count that can follow, because a reset takes time
+	minCount := int16(0) // the lowest delivery count that can follow, because a reset takes time
 	expectsRedelivery := previous != nil && !previous.state.Settled() && !previous.endedAtDeliveryLimit()
 	if expectsRedelivery && streams[best][0].startedAt < previous.changedAt.Add(micros.FromDuration(MaxSkew)) {
-		lowest = previous.deliveryCount
+		minCount = previous.deliveryCount
 		if previous.ackApplied { // the broker has stored that count
-			lowest++
+			minCount++
 		}
 	}
 
 	horizon := streams[best][0].startedAt.Add(micros.FromDuration(MaxSkew))
 	for i, s := range streams {
-		if s[0].startedAt <= horizon && wasDeliveredBefore(s[0], streams[best][0], lowest) {
+		if s[0].startedAt <= horizon && wasDeliveredBefore(s[0], streams[best][0], minCount) {
 			best = i
 		}
 	}
@@ -157,14 +157,14 @@ func pickNextStream(streams [][]*lease, previous *lease) (best int) {
 }
 
 // wasDeliveredBefore reports whether a came before b, for deliveries at about the same time through different proxies.
-func wasDeliveredBefore(a, b *lease, lowest int16) bool {
+func wasDeliveredBefore(a, b *lease, minCount int16) bool {
 	switch {
 	case a.deliveryCount == 0 || b.deliveryCount == 0:
 		if a.state.Settled() != b.state.Settled() && !a.hasAny(flagNotHeld) && !b.hasAny(flagNotHeld) {
 			return b.state.Settled()
 		}
-	case a.deliveryCount < lowest != (b.deliveryCount < lowest):
-		return b.deliveryCount < lowest
+	case a.deliveryCount < minCount != (b.deliveryCount < minCount):
+		return b.deliveryCount < minCount
 	case a.deliveryCount != b.deliveryCount:
 		return a.deliveryCount < b.deliveryCount
 	case a.ackApplied != b.ackApplied: // a count repeats only if the broker has stored nothing about it

@@ -30,11 +30,11 @@ func ParseInto(e *Event, line []byte) error {
 }
 
 func (e *Event) reset() {
-	asked := clearForReuse(e.Ack.Asked)
+	clientType := clearForReuse(e.Ack.Asked)
 	delivery := clearForReuse(e.Ack.Delivery)
 	ranges := clearForReuse(e.Lease.Ranges)
 	*e = Event{}
-	e.Ack.Asked = asked
+	e.Ack.Asked = clientType
 	e.Ack.Delivery = delivery
 	e.Lease.Ranges = ranges
 }

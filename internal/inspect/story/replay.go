@@ -155,20 +155,20 @@ func (history *leaseHistory) findLeaseForDeadLetter(f *fact) (latest *lease) {
 
 // stateDecidingLease returns the delivery that decides the state, or nil. hasUnmatchedAck says that the broker later
 // reported no error to a member that did not hold the record.
-func (history *leaseHistory) stateDecidingLease() (standing *lease, stray bool) {
+func (history *leaseHistory) stateDecidingLease() (standing *lease, hasUnmatchedAck bool) {
 	for _, l := range history.leases {
 		isReplaceable := standing == nil || (standing.hasAny(flagNotHeld) && !standing.state.Settled())
 		switch {
 		case l.state == "":
 		case isReplaceable || !l.hasAny(flagNotHeld):
 			standing = l
-			stray = false
+			hasUnmatchedAck = false
 		default:
-			stray = stray || l.startedAt > standing.changedAt
+			hasUnmatchedAck = hasUnmatchedAck || l.startedAt > standing.changedAt
 		}
 	}
 
-	return standing, stray
+	return standing, hasUnmatchedAck
 }
 
 // countReleasesSinceSettled returns how often the record was released since it was last settled.

@@ -36,8 +36,8 @@ type LeaseStatus struct {
 // Apply applies an event to the record at an offset. The first event must name the delivery. For an acknowledgement,
 // Apply reports whether the member no longer held the record.
 func (l *Lease) Apply(e *Event, offset int64) (late bool) {
-	f, concerned := factFromEvent(e, offset)
-	if !concerned {
+	f, coversOffset := factFromEvent(e, offset)
+	if !coversOffset {
 		return false
 	}
 	if l.lease.startedAt == 0 {

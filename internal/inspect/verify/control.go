@@ -16,7 +16,7 @@ func (v *Verifier) addControlEvent(l *line) {
 	if l.damage == "" && string(l.ControlKind()) != event.KindDigest {
 		v.applyStartStopOrGap(l)
 	}
-	if auditdigest.In(l.text) {
+	if auditdigest.HasDigest(l.text) {
 		v.addDigest(l)
 	}
 }
@@ -86,7 +86,7 @@ func (r *run) mayBeStdoutCapture() bool {
 // reportedPredecessorEnd returns what a run says about the end of the run before it. isThisLog is true if the statement
 // is about the log under verification. A new file and a dump of standard output have no entry of their own in the start
 // event. Then the other sinks or a digest name the run.
-func (r *run) reportedPredecessorEnd() (end event.Previous, own bool) {
+func (r *run) reportedPredecessorEnd() (end event.Previous, isThisLog bool) {
 	var owns, others []event.Previous
 	torn := false
 	for _, p := range r.previous {
@@ -127,7 +127,7 @@ func (v *Verifier) linkToPredecessor(r *run) {
 		return
 	}
 
-	end, own := r.reportedPredecessorEnd()
+	end, isThisLog := r.reportedPredecessorEnd()
 	if end.Stream == "" || end.Stream == r.id {
 		return
 	}
@@ -137,7 +137,7 @@ func (v *Verifier) linkToPredecessor(r *run) {
 	before.successor = r
 
 	switch {
-	case !own && len(r.sinks) > 1 && end.Ended != event.Stopped:
+	case !isThisLog && len(r.sinks) > 1 && end.Ended != event.Stopped:
 		// At a crash, each sink has reached a different line. What this sink is missing beyond the digests is written
 		// again.
 	case v.topic == nil:

@@ -164,16 +164,16 @@ func (v *Verifier) verifyDigestBlock(r *run, b *digestBlock) {
 	changed := false
 
 	for _, l := range lines {
-		if rival, ok := r.conflictingLines[l.seq]; ok {
+		if conflicting, ok := r.conflictingLines[l.seq]; ok {
 			delete(r.conflictingLines, l.seq)
-			if !d.Lists(l.seq, l.hash[:]) {
-				l, rival = rival, l
+			if !d.MatchesLineCheck(l.seq, l.hash[:]) {
+				l, conflicting = conflicting, l
 			}
-			v.reportProblem(Conflict, r, lineRef{seq: l.seq, at: rival.at},
+			v.reportProblem(Conflict, r, lineRef{seq: l.seq, at: conflicting.at},
 				"was inserted: it differs from the line with the same stream and number at %s", l.at)
 		}
 
-		listed := d.Lists(l.seq, l.hash[:])
+		listed := d.MatchesLineCheck(l.seq, l.hash[:])
 		if !listed && !l.reported {
 			v.reportProblem(Changed, r, lineRef{seq: l.seq, at: l.at},
 				"was changed: it does not match the digest at %s", b.line.at)

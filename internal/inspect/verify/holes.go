@@ -169,14 +169,14 @@ func (v *Verifier) checkPredecessorRun(r *run) {
 
 	if before.lineCount > 0 {
 		// Another process may still be appending to the same file. Then the earlier run goes on after this start.
-		end, own := r.reportedPredecessorEnd()
+		end, isThisLog := r.reportedPredecessorEnd()
 		standsBefore := before.last.at.In == r.start.at.In && before.last.at.Number < r.start.at.Number
 		found := end.Seq
 		if end.Torn { // the torn line may have lacked only its line end, which the new run has added
 			found++
 		}
 
-		isEndReliable := own && r.announcesDigests && r.start.at.In.Ordered
+		isEndReliable := isThisLog && r.announcesDigests && r.start.at.In.Ordered
 		hasUnverifiedExtraLine := before.last.seq > found && !before.isVerified(before.last.seq)
 		if isEndReliable && standsBefore && hasUnverifiedExtraLine {
 			v.reportProblem(Inserted, before, before.last, "was not there when the next run started")
@@ -262,10 +262,10 @@ func (v *Verifier) checkRunEnd(r *run) {
 	}
 
 	const silentAfter = unixMicros(audittopic.SilentAfter/1000) + maxClockSkew
-	if heard := max(facts.lastSeenAt, r.lastStoredAt); heard+silentAfter < v.topic.now {
+	if lastSeenAt := max(facts.lastSeenAt, r.lastStoredAt); lastSeenAt+silentAfter < v.topic.now {
 		v.reportDoubt(Silent, r, r.last,
 			"%s fell silent at %v, without a stop: it died with its journal, or cannot reach the topic, so its last lines may be absent",
-			r.id, heard)
+			r.id, lastSeenAt)
 	}
 }
 

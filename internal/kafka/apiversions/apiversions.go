@@ -7,11 +7,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Empty reports whether an API is listed without any version, as in "versions 1 to 0". A proxy before the brokers may do that
-// with an API that it does not pass. No client can use such an API, so it counts as missing.
-func Empty(k kmsg.ApiVersionsResponseApiKey) bool { return k.MinVersion > k.MaxVersion }
+// HasNoVersions reports whether an API is listed without any version, as in "versions 1 to 0". A proxy before the
+// brokers may do that with an API that it does not pass. No client can use such an API, so it counts as missing.
+func HasNoVersions(k kmsg.ApiVersionsResponseApiKey) bool { return k.MinVersion > k.MaxVersion }
 
 // Usable returns a copy of a list without the APIs whose range is empty.
 func Usable(keys []kmsg.ApiVersionsResponseApiKey) []kmsg.ApiVersionsResponseApiKey {
-	return slices.DeleteFunc(slices.Clone(keys), Empty)
+	return slices.DeleteFunc(slices.Clone(keys), HasNoVersions)
 }

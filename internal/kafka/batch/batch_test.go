@@ -72,20 +72,36 @@ func encode(first int64, attributes int16, compress func([]byte) []byte, records
 	const time = 1_700_000_000_000
 	var raw []byte
 	for _, r := range records {
-		k := kmsg.Record{TimestampDelta64: r.Timestamp - time, OffsetDelta: int32(r.Offset - first), Key: r.Key, Value: r.Value}
+		k := kmsg.Record{
+			TimestampDelta64: r.Timestamp - time,
+			OffsetDelta:      int32(r.Offset - first),
+			Key:              r.Key,
+			Value:            r.Value,
+		}
 		for _, h := range r.Headers {
 			k.Headers = append(k.Headers, kmsg.Header{Key: h.Key, Value: h.Value})
 		}
 		body := k.AppendTo(nil)[1:] // without the length, which is 0 and has one byte
 		raw = append(binary.AppendVarint(raw, int64(len(body))), body...)
 	}
+
 	last := int32(0)
 	if n := len(records); n > 0 {
 		last = int32(records[n-1].Offset - first)
 	}
+
 	b := kmsg.RecordBatch{
-		FirstOffset: first, Magic: 2, Attributes: attributes, LastOffsetDelta: last, FirstTimestamp: time, MaxTimestamp: time + 99,
-		ProducerID: -1, ProducerEpoch: -1, FirstSequence: -1, NumRecords: int32(len(records)), Records: compress(raw),
+		FirstOffset:     first,
+		Magic:           2,
+		Attributes:      attributes,
+		LastOffsetDelta: last,
+		FirstTimestamp:  time,
+		MaxTimestamp:    time + 99,
+		ProducerID:      -1,
+		ProducerEpoch:   -1,
+		FirstSequence:   -1,
+		NumRecords:      int32(len(records)),
+		Records:         compress(raw),
 	}
 	return sealed(b.AppendTo(nil))
 }
@@ -102,7 +118,12 @@ func some(first int64) []policy.Record {
 	const time = 1_700_000_000_000
 	return []policy.Record{
 		{Offset: first, Timestamp: time, Key: []byte("key"), Value: []byte(strings.Repeat("value", 100))},
-		{Offset: first + 1, Timestamp: time - 5, Value: []byte{}, Headers: []policy.RecordHeader{{Key: "a", Value: []byte("1")}, {Key: "a"}, {}}},
+		{
+			Offset:    first + 1,
+			Timestamp: time - 5,
+			Value:     []byte{},
+			Headers:   []policy.RecordHeader{{Key: "a", Value: []byte("1")}, {Key: "a"}, {}},
+		},
 		{Offset: first + 4, Timestamp: time + 7, Key: []byte{}},
 	}
 }
@@ -113,26 +134,39 @@ func TestRecord(t *testing.T) {
 	for name, c := range codecs {
 		for _, worth := range []bool{false, true} {
 			t.Run(fmt.Sprint(name, " kept open ", worth), func(t *testing.T) {
-				p := append(encode(100, c.attribute, c.compress, some(100)...), encode(200, c.attribute|transactional, c.compress, some(200)...)...)
+				p := append(encode(100, c.attribute, c.compress, some(100)...),
+					encode(200, c.attribute|transactionalBit, c.compress, some(200)...)...)
 				s := Open(p)
 				asked := 0
+
 				keep := func(n int) bool {
 					if asked++; n < 3*entrySize {
 						t.Errorf("memory of the decoded batch: got %d bytes, want at least %d", n, 3*entrySize)
 					}
 					return worth
 				}
+
 				for _, want := range append(some(100), some(200)...) {
 					want.Transactional = want.Offset >= 200
 					if got, err := s.Record(want.Offset, keep); err != nil || !reflect.DeepEqual(got, want) {
 						t.Errorf("record %d: %+v, %v; want %+v", want.Offset, got, err, want)
 					}
 				}
+
 				if worth && asked != 2 {
 					t.Errorf("two batches were decoded %d times, want 2", asked)
 				}
-				for offset, want := range map[int64]error{102: ErrNone, 203: ErrNone, 0: policy.ErrNotKept, 99: policy.ErrNotKept,
-					105: policy.ErrNotKept, 199: policy.ErrNotKept, 205: policy.ErrNotKept, 1 << 62: policy.ErrNotKept} {
+
+				for offset, want := range map[int64]error{
+					102:     ErrNoRecord,
+					203:     ErrNoRecord,
+					0:       policy.ErrNotKept,
+					99:      policy.ErrNotKept,
+					105:     policy.ErrNotKept,
+					199:     policy.ErrNotKept,
+					205:     policy.ErrNotKept,
+					1 << 62: policy.ErrNotKept,
+				} {
 					if r, err := s.Record(offset, always); !errors.Is(err, want) {
 						t.Errorf("offset %d: %+v, %v, want %v", offset, r, err, want)
 					}
@@ -160,7 +194,7 @@ func TestKeep(t *testing.T) {
 	control := encode(40, controlBit, plain, some(40)...)
 	also := encode(50, 0, plain, some(50)...)
 	p := bytes.Join([][]byte{wanted, other, old, control, also, wanted[:len(wanted)-1]}, nil)
-	kept := Keep(p, func(first, last int64) bool { return first != 20 }, empty)
+	kept := CopyWanted(p, func(first, last int64) bool { return first != 20 }, empty)
 	if want := append(bytes.Clone(wanted), also...); !bytes.Equal(kept, want) {
 		t.Errorf("kept %d bytes, want %d", len(kept), len(want))
 	}
@@ -190,6 +224,7 @@ func TestUnreadable(t *testing.T) {
 		copy(p[at:], to)
 		return sealed(p)
 	}
+
 	flipped := encode(0, 0, plain, some(0)...)
 	flipped[len(flipped)-1] ^= 1
 	zeros := func(p []byte) []byte { return append(binary.AppendVarint(nil, MaxSize+1), make([]byte, MaxSize+1)...) }
@@ -197,21 +232,31 @@ func TestUnreadable(t *testing.T) {
 		p    []byte
 		want string
 	}{
-		"checksum":          {flipped, "checksum"},
-		"too few records":   {change(atCount, 0, 0, 0, 4), "it has 3 records, and says 4"},
-		"offset beyond":     {change(atLastDelta, 0, 0, 0, 2), "out of order"},
-		"record too long":   {change(headerSize, 0xfe, 0xff, 0xff, 0xff, 0x0f), "ends too early"},
-		"not descending":    {encode(0, 0, plain, some(0)[0], some(0)[0]), "out of order"},
-		"codec":             {encode(0, 5, plain, some(0)...), "compression 5 is not known"},
-		"not gzip":          {encode(0, 1, plain, some(0)...), "gzip"},
-		"not snappy":        {encode(0, 2, func([]byte) []byte { return []byte{10, 0xff} }, some(0)...), "corrupt"},
-		"not xerial":        {encode(0, 2, func([]byte) []byte { return append(xerialed(nil), 0, 0, 1, 0) }, some(0)...), "snappy"},
-		"not lz4":           {encode(0, 3, plain, some(0)...), "lz4"},
-		"not zstd":          {encode(0, 4, plain, some(0)...), "decompress"},
-		"a bomb of gzip":    {encode(0, 1, func(p []byte) []byte { return gzipped(zeros(p)) }, some(0)...), decompress.ErrTooLarge.Error()},
-		"a bomb of lz4":     {encode(0, 3, func(p []byte) []byte { return lz4ed(zeros(p)) }, some(0)...), decompress.ErrTooLarge.Error()},
-		"a bomb of zstd":    {encode(0, 4, func(p []byte) []byte { return zstded(zeros(p)) }, some(0)...), decompress.ErrTooLarge.Error()},
-		"a claim of snappy": {encode(0, 2, func([]byte) []byte { return binary.AppendUvarint(nil, MaxSize) }, some(0)...), "snappy"},
+		"checksum":        {flipped, "checksum"},
+		"too few records": {change(atCount, 0, 0, 0, 4), "it has 3 records, and says 4"},
+		"offset beyond":   {change(atLastDelta, 0, 0, 0, 2), "out of order"},
+		"record too long": {change(headerSize, 0xfe, 0xff, 0xff, 0xff, 0x0f), "ends too early"},
+		"not descending":  {encode(0, 0, plain, some(0)[0], some(0)[0]), "out of order"},
+		"codec":           {encode(0, 5, plain, some(0)...), "compression 5 is not known"},
+		"not gzip":        {encode(0, 1, plain, some(0)...), "gzip"},
+		"not snappy":      {encode(0, 2, func([]byte) []byte { return []byte{10, 0xff} }, some(0)...), "corrupt"},
+		"not xerial": {encode(0, 2, func([]byte) []byte {
+			return append(xerialed(nil), 0, 0, 1, 0)
+		}, some(0)...), "snappy"},
+		"not lz4":  {encode(0, 3, plain, some(0)...), "lz4"},
+		"not zstd": {encode(0, 4, plain, some(0)...), "decompress"},
+		"a bomb of gzip": {encode(0, 1, func(p []byte) []byte {
+			return gzipped(zeros(p))
+		}, some(0)...), decompress.ErrTooLarge.Error()},
+		"a bomb of lz4": {encode(0, 3, func(p []byte) []byte {
+			return lz4ed(zeros(p))
+		}, some(0)...), decompress.ErrTooLarge.Error()},
+		"a bomb of zstd": {encode(0, 4, func(p []byte) []byte {
+			return zstded(zeros(p))
+		}, some(0)...), decompress.ErrTooLarge.Error()},
+		"a claim of snappy": {encode(0, 2, func([]byte) []byte {
+			return binary.AppendUvarint(nil, MaxSize)
+		}, some(0)...), "snappy"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := Open(tc.p)
@@ -239,16 +284,19 @@ func TestHeaderClaim(t *testing.T) {
 func FuzzRecord(f *testing.F) {
 	seeds := 0
 	for _, c := range codecs {
-		f.Add(append(encode(7, c.attribute, c.compress, some(7)...), encode(20, c.attribute, c.compress, some(20)...)...))
+		f.Add(append(encode(7, c.attribute, c.compress, some(7)...),
+			encode(20, c.attribute, c.compress, some(20)...)...))
 		seeds++
 	}
+
 	if seeds != 6 {
 		f.Fatalf("got %d seeds, want 6", seeds)
 	}
+
 	f.Fuzz(func(t *testing.T, p []byte) {
 		p = bytes.Clone(p)
 		for q := p; ; {
-			raw, rest, _, ok := next(q)
+			raw, rest, _, ok := splitFirstBatch(q)
 			if raw == nil {
 				break
 			}
@@ -257,7 +305,8 @@ func FuzzRecord(f *testing.F) {
 			}
 			q = rest
 		}
-		kept := Keep(p, func(first, last int64) bool { return first <= last }, empty)
+
+		kept := CopyWanted(p, func(first, last int64) bool { return first <= last }, empty)
 		s := Open(kept)
 		for _, b := range s.batches {
 			for _, offset := range []int64{b.first, b.first + 1, b.last} {
@@ -265,11 +314,14 @@ func FuzzRecord(f *testing.F) {
 				if err == nil && r.Offset != offset {
 					t.Fatalf("Record(%d): got %+v, want that offset", offset, r)
 				}
-				if b.open != nil && (len(b.open.records) > MaxSize || len(b.open.index) > len(b.open.records)/4 || 2*len(r.Headers) > len(b.open.records)) {
-					t.Fatalf("decoded %d bytes with %d records and %d headers, want at most MaxSize bytes and counts that fit in them", len(b.open.records), len(b.open.index), len(r.Headers))
+				if b.retained != nil && (len(b.retained.records) > MaxSize ||
+					len(b.retained.index) > len(b.retained.records)/4 || 2*len(r.Headers) > len(b.retained.records)) {
+					t.Fatalf("decoded %d bytes with %d records and %d headers, want at most MaxSize bytes and counts that fit in them",
+						len(b.retained.records), len(b.retained.index), len(r.Headers))
 				}
 			}
 		}
+
 		if len(kept) > len(p) {
 			t.Fatalf("copied %d bytes, want at most the input's %d", len(kept), len(p))
 		}

@@ -8,7 +8,8 @@ import (
 )
 
 const (
-	// MaxSize is the most memory for one batch, in bytes: as it is fetched, for the window of its codec, or for a record.
+	// MaxSize is the most memory for one batch, in bytes: as it is fetched, for the window of its codec, or for a
+	// record.
 	MaxSize = 128 << 20
 	// MaxDecompressed is how much of a batch is read, in bytes. It limits the time that a malicious one takes.
 	MaxDecompressed = 1 << 30
@@ -21,7 +22,7 @@ type limits struct {
 }
 
 var (
-	current atomic.Pointer[limits]
+	currentLimits atomic.Pointer[limits]
 	// decompressing limits how many batches of the process are decompressed as a whole at the same time.
 	decompressing = make(chan struct{}, 2)
 )
@@ -34,14 +35,18 @@ func SetLimit(bytes int64) { SetLimits(bytes, bytes) }
 // SetLimits is SetLimit with a lower limit for a record of a compressed batch. Each reader copies its record.
 func SetLimits(batch, record int64) {
 	batch = min(batch, MaxSize)
-	current.Store(&limits{batch: int(batch), record: int(min(record, batch)), whole: decompress.New(max(int(batch/16), 2<<20))})
+	currentLimits.Store(&limits{
+		batch:  int(batch),
+		record: int(min(record, batch)),
+		whole:  decompress.New(max(int(batch/16), 2<<20)),
+	})
 }
 
 // Limit returns the maximum size that applies now.
-func Limit() int { return current.Load().batch }
+func Limit() int { return currentLimits.Load().batch }
 
 // TooLarge returns the error for a batch above the limit. It wraps decompress.ErrTooLarge.
-func TooLarge() error { return tooLargeError{batchTooLarge, Limit()} }
+func TooLarge() error { return tooLargeError{problem: batchTooLarge, limit: Limit()} }
 
 const (
 	// RecordTooLarge is in the text of the error for a single record. Only the text reaches a plugin.

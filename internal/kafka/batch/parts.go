@@ -18,19 +18,19 @@ const partSize = 1 << 20
 // Parts decompresses a large batch from its start to its end, a few records at a time.
 type Parts struct {
 	header
-	raw     []byte
-	in      *bufio.Reader
-	memory  int
-	largest int
+	raw            []byte
+	in             *bufio.Reader
+	decoderBytes   int
+	maxRecordBytes int
 
-	next    int64 // the first offset that is not read yet, relative to the batch
-	bytes   int64
-	records int64
-	latest  *opened
+	nextDelta   int64 // the first offset that is not read yet, relative to the batch
+	bytesRead   int64
+	recordsRead int64
+	latest      *decodedBatch
 }
 
-// NewParts returns the parts of the compressed batch in p that begins at an offset. The caller has checked its checksum.
-// limit is for a record, and for the window of the codec, in bytes.
+// NewParts returns the parts of the compressed batch in p that begins at an offset. The caller has checked its
+// checksum. limit is for a record, and for the window of the codec, in bytes.
 func NewParts(p []byte, first int64, limit int) (*Parts, error) {
 	for _, b := range Open(p).batches {
 		if b.first == first {
@@ -40,23 +40,30 @@ func NewParts(p []byte, first int64, limit int) (*Parts, error) {
 	return nil, decompress.ErrTooLarge // it has an older format
 }
 
-func (b *lazy) newParts(window, record int) (*Parts, error) {
+func (b *lazyBatch) newParts(window, record int) (*Parts, error) {
 	in, memory, err := decompress.Stream(b.raw[headerSize:], b.attributes&compressionMask, window)
 	if errors.Is(err, decompress.ErrTooLarge) {
-		err = tooLargeError{batchTooLarge, window}
+		err = tooLargeError{problem: batchTooLarge, limit: window}
 	}
 	if err != nil {
 		return nil, err
 	}
-	return &Parts{header: b.header, raw: b.raw, in: bufio.NewReaderSize(in, 32<<10), memory: memory, largest: record}, nil
+
+	return &Parts{
+		header:         b.header,
+		raw:            b.raw,
+		in:             bufio.NewReaderSize(in, 32<<10),
+		decoderBytes:   memory,
+		maxRecordBytes: record,
+	}, nil
 }
 
 // Has reports whether From can still reach an offset.
-func (p *Parts) Has(offset int64) bool { return p.first+p.next <= offset && offset <= p.last }
+func (p *Parts) Has(offset int64) bool { return p.first+p.nextDelta <= offset && offset <= p.last }
 
 // From returns the next records from an offset on, as an uncompressed batch.
 func (p *Parts) From(offset int64) ([]byte, error) {
-	o, err := p.read(max(offset-p.first, 0), p.raw[:headerSize])
+	o, err := p.readPart(max(offset-p.first, 0), p.raw[:headerSize])
 	if err != nil {
 		return nil, err
 	}
@@ -69,17 +76,19 @@ func (p *Parts) From(offset int64) ([]byte, error) {
 	return raw, nil
 }
 
-// read returns the part that begins at a relative offset, which must not be passed. Its bytes follow a copy of prefix.
-func (p *Parts) read(from int64, prefix []byte) (*opened, error) {
-	o := &opened{records: slices.Clone(prefix), from: from, to: p.last - p.first}
+// readPart returns the part that begins at a relative offset, which must not be passed. Its bytes follow a copy of
+// prefix.
+func (p *Parts) readPart(from int64, prefix []byte) (*decodedBatch, error) {
+	o := &decodedBatch{records: slices.Clone(prefix), from: from, to: p.last - p.first}
 	for {
-		e, err := p.peek()
+		e, err := p.peekNextRecord()
 		if err == io.EOF {
 			return o, nil
 		}
 		if err != nil {
 			return nil, err
 		}
+
 		delta := int64(e.delta)
 		size := int(e.at + e.size)
 		at := len(o.records)
@@ -89,47 +98,51 @@ func (p *Parts) read(from int64, prefix []byte) (*opened, error) {
 		case delta > from && at+size > partSize:
 			o.to = delta - 1
 			return o, nil
-		case size > p.largest:
-			return nil, tooLargeError{RecordTooLarge, p.largest}
+		case size > p.maxRecordBytes:
+			return nil, tooLargeError{problem: RecordTooLarge, limit: p.maxRecordBytes}
 		default:
 			o.records = slices.Grow(o.records, max(size, partSize-at))[:at+size]
-			o.index = append(o.index, entry{e.delta, int32(at) + e.at, e.size})
+			o.index = append(o.index, indexEntry{delta: e.delta, at: int32(at) + e.at, size: e.size})
 			_, err = io.ReadFull(p.in, o.records[at:])
 		}
+
 		if err != nil {
-			return nil, fmt.Errorf("record %d: %v", p.records, err) // not wrapped: io.EOF would pass for an outage
+			return nil, fmt.Errorf("record %d: %v", p.recordsRead, err) // not wrapped: io.EOF would pass for an outage
 		}
-		p.next = delta + 1
-		p.bytes += int64(size)
-		p.records++
+
+		p.nextDelta = delta + 1
+		p.bytesRead += int64(size)
+		p.recordsRead++
 	}
 }
 
-// peek describes the next record. It returns io.EOF after the last one.
-func (p *Parts) peek() (entry, error) {
+// peekNextRecord describes the next record. It returns io.EOF after the last one.
+func (p *Parts) peekNextRecord() (indexEntry, error) {
 	head, err := p.in.Peek(3*binary.MaxVarintLen64 + 1)
 	if err != nil && err != io.EOF {
-		return entry{}, fmt.Errorf("decompress: %w", err)
+		return indexEntry{}, fmt.Errorf("decompress: %w", err)
 	}
 	if len(head) == 0 {
-		if says := int64(int32(binary.BigEndian.Uint32(p.raw[atCount:]))); says != p.records {
-			return entry{}, fmt.Errorf("it has %d records, and says %d", p.records, says)
+		if declared := int64(int32(binary.BigEndian.Uint32(p.raw[atCount:]))); declared != p.recordsRead {
+			return indexEntry{}, fmt.Errorf("it has %d records, and says %d", p.recordsRead, declared)
 		}
-		return entry{}, io.EOF
+		return indexEntry{}, io.EOF
 	}
-	f := fields{p: head}
-	size := f.varint()
-	start := f.at
-	f.skip(1)  // attributes
-	f.varint() // timestamp
-	delta := f.varint()
+
+	f := fieldReader{data: head}
+	size := f.readVarint()
+	start := f.pos
+	f.skipBytes(1) // attributes
+	f.readVarint() // timestamp
+
+	delta := f.readVarint()
 	switch {
-	case f.err != nil || int64(f.at-start) > size:
-		return entry{}, fmt.Errorf("record %d: %w", p.records, errShort)
-	case delta < p.next || delta > p.last-p.first:
-		return entry{}, fmt.Errorf("record %d: offset difference %d is out of order", p.records, delta)
-	case size > MaxDecompressed-p.bytes:
-		return entry{}, tooLargeError{batchTooLarge, MaxDecompressed}
+	case f.err != nil || int64(f.pos-start) > size:
+		return indexEntry{}, fmt.Errorf("record %d: %w", p.recordsRead, errShort)
+	case delta < p.nextDelta || delta > p.last-p.first:
+		return indexEntry{}, fmt.Errorf("record %d: offset difference %d is out of order", p.recordsRead, delta)
+	case size > MaxDecompressed-p.bytesRead:
+		return indexEntry{}, tooLargeError{problem: batchTooLarge, limit: MaxDecompressed}
 	}
-	return entry{int32(delta), int32(start), int32(size)}, nil
+	return indexEntry{delta: int32(delta), at: int32(start), size: int32(size)}, nil
 }

@@ -1,4 +1,5 @@
-// Package decompress decompresses the records of a batch with a size limit, because a malicious batch could decompress to any size. Start with Bounded.
+// Package decompress decompresses the records of a batch with a size limit, because a malicious batch could decompress
+// to any size. Start with Bounded.
 package decompress
 
 import (
@@ -27,7 +28,7 @@ var ErrTooLarge = errors.New("it decompresses to more bytes than allowed")
 
 var (
 	errBadSnappy = errors.New("snappy: it is corrupt")
-	xerial       = []byte("\x82SNAPPY\x00")
+	xerialMagic  = []byte("\x82SNAPPY\x00")
 )
 
 // Bounded decompresses up to a maximum size. It is safe for concurrent use.
@@ -39,7 +40,8 @@ type Bounded struct {
 // New returns a Bounded. limit is in bytes and must be above 0.
 func New(limit int) *Bounded {
 	return &Bounded{limit: limit, zstds: sync.Pool{New: func() any {
-		d, err := zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderLowmem(true), zstd.WithDecoderMaxMemory(uint64(limit)))
+		d, err := zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderLowmem(true),
+			zstd.WithDecoderMaxMemory(uint64(limit)))
 		if err != nil {
 			panic(err) // an option is invalid
 		}
@@ -58,17 +60,18 @@ func (b *Bounded) Records(p []byte, codec int16) (records []byte, err error) {
 			records, err = nil, fmt.Errorf("decompress: panic: %v", r)
 		}
 	}()
+
 	switch codec {
 	case Gzip:
 		var z *gzip.Reader
 		z, err = gzip.NewReader(bytes.NewReader(p))
 		if err == nil {
-			records, err = b.readAll(z)
+			records, err = b.readAllWithinLimit(z)
 		}
 	case Snappy:
-		records, err = b.readAll(newSnappyReader(p, b.limit))
+		records, err = b.readAllWithinLimit(newSnappyReader(p, b.limit))
 	case Lz4:
-		records, err = b.readAll(lz4.NewReader(bytes.NewReader(p)))
+		records, err = b.readAllWithinLimit(lz4.NewReader(bytes.NewReader(p)))
 	case Zstd:
 		z := b.zstds.Get().(*zstd.Decoder)
 		records, err = z.DecodeAll(p, nil)
@@ -79,13 +82,14 @@ func (b *Bounded) Records(p []byte, codec int16) (records []byte, err error) {
 	default:
 		err = fmt.Errorf("compression %d is not known", codec)
 	}
+
 	if err != nil {
 		return nil, fmt.Errorf("decompress: %w", err)
 	}
 	return records, nil
 }
 
-func (b *Bounded) readAll(r io.Reader) ([]byte, error) {
+func (b *Bounded) readAllWithinLimit(r io.Reader) ([]byte, error) {
 	p, err := io.ReadAll(io.LimitReader(r, int64(b.limit)+1))
 	if err == nil && len(p) > b.limit {
 		err = ErrTooLarge

@@ -13,8 +13,13 @@ import (
 // TestBound checks batches of exactly the maximum size, and with one more byte.
 func TestBound(t *testing.T) {
 	zeros := make([]byte, 1<<20)
-	for number, codec := range map[int16]kgo.CompressionCodec{None: kgo.NoCompression(), Gzip: kgo.GzipCompression(), Snappy: kgo.SnappyCompression(),
-		Lz4: kgo.Lz4Compression(), Zstd: kgo.ZstdCompression()} {
+	for number, codec := range map[int16]kgo.CompressionCodec{
+		None:   kgo.NoCompression(),
+		Gzip:   kgo.GzipCompression(),
+		Snappy: kgo.SnappyCompression(),
+		Lz4:    kgo.Lz4Compression(),
+		Zstd:   kgo.ZstdCompression(),
+	} {
 		packed := zeros
 		if number != None {
 			c, err := kgo.DefaultCompressor(codec)
@@ -26,6 +31,7 @@ func TestBound(t *testing.T) {
 				t.Fatalf("codec: got %v, want %d", kind, number)
 			}
 		}
+
 		enough, tight := New(1<<20), New(1<<20-1)
 		for range 2 { // decoders are reused, also after an error
 			if got, err := enough.Records(packed, number); err != nil || !bytes.Equal(got, zeros) {
@@ -40,11 +46,12 @@ func TestBound(t *testing.T) {
 
 // TestJavaSnappy checks Java's format. The limit applies to all blocks together.
 func TestJavaSnappy(t *testing.T) {
-	framed := append(bytes.Clone(xerial), 0, 0, 0, 1, 0, 0, 0, 1)
+	framed := append(bytes.Clone(xerialMagic), 0, 0, 0, 1, 0, 0, 0, 1)
 	for _, part := range []string{"one ", "two"} {
 		block := s2.EncodeSnappy(nil, []byte(part))
 		framed = append(binary.BigEndian.AppendUint32(framed, uint32(len(block))), block...)
 	}
+
 	if got, err := New(7).Records(framed, Snappy); err != nil || string(got) != "one two" {
 		t.Errorf("Records: got %q, %v, want \"one two\"", got, err)
 	}

@@ -24,7 +24,7 @@ func Stream(p []byte, codec int16, limit int) (r io.Reader, memory int, err erro
 	case Snappy:
 		for blocks := newSnappyReader(p, limit); len(blocks.rest) > 0 && err == nil; {
 			var size int
-			_, size, err = blocks.next()
+			_, size, err = blocks.nextBlock()
 			memory = max(memory, size)
 		}
 		r = newSnappyReader(p, limit)
@@ -36,18 +36,20 @@ func Stream(p []byte, codec int16, limit int) (r io.Reader, memory int, err erro
 		}
 		r = lz4.NewReader(bytes.NewReader(p))
 	case Zstd:
-		r, memory, err = zstdStream(p, limit)
+		r, memory, err = newZstdStream(p, limit)
 	default:
 		err = fmt.Errorf("compression %d is not known", codec)
 	}
-	return guarded{r}, memory + decoderBytes, err
+
+	return panicSafeReader{r}, memory + decoderBytes, err
 }
 
-func zstdStream(p []byte, limit int) (io.Reader, int, error) {
+func newZstdStream(p []byte, limit int) (io.Reader, int, error) {
 	var h zstd.Header
 	if err := h.Decode(p); err != nil {
 		return nil, 0, err
 	}
+
 	window := h.WindowSize
 	if h.SingleSegment {
 		window = h.FrameContentSize
@@ -55,26 +57,28 @@ func zstdStream(p []byte, limit int) (io.Reader, int, error) {
 	if window > uint64(limit) {
 		return nil, 0, ErrTooLarge
 	}
+
 	window = max(window, 1<<20) // later frames must not need more
-	r, err := zstd.NewReader(bytes.NewReader(p), zstd.WithDecoderConcurrency(1), zstd.WithDecoderLowmem(true), zstd.WithDecoderMaxWindow(window))
+	r, err := zstd.NewReader(bytes.NewReader(p), zstd.WithDecoderConcurrency(1), zstd.WithDecoderLowmem(true),
+		zstd.WithDecoderMaxWindow(window))
 	return r, int(window) + 1<<20, err
 }
 
-// guarded turns a panic into an error, because the libraries read untrusted bytes.
-type guarded struct{ io.Reader }
+// panicSafeReader turns a panic into an error, because the libraries read untrusted bytes.
+type panicSafeReader struct{ io.Reader }
 
 // Read implements io.Reader.
-func (g guarded) Read(p []byte) (n int, err error) {
+func (psr panicSafeReader) Read(p []byte) (n int, err error) {
 	defer func() {
 		if r := recover(); r != nil {
 			err = fmt.Errorf("decompress: panic: %v", r)
 		}
 	}()
-	return g.Reader.Read(p)
+	return psr.Reader.Read(p)
 }
 
-// snappyReader reads a plain block, or the format of Java's library: a header of 16 bytes and several blocks, each after
-// its length.
+// snappyReader reads a plain block, or the format of Java's library: a header of 16 bytes and several blocks, each
+// after its length.
 type snappyReader struct {
 	rest           []byte
 	framed         bool
@@ -83,15 +87,15 @@ type snappyReader struct {
 }
 
 func newSnappyReader(p []byte, limit int) *snappyReader {
-	if len(p) >= 16 && bytes.HasPrefix(p, xerial) {
+	if len(p) >= 16 && bytes.HasPrefix(p, xerialMagic) {
 		return &snappyReader{rest: p[16:], framed: true, limit: limit}
 	}
 	return &snappyReader{rest: p, limit: limit}
 }
 
-// next returns the next block, and the size that it claims for its result. A size above 32 times the block is impossible,
-// because two bytes can stand for at most 64.
-func (s *snappyReader) next() (block []byte, size int, err error) {
+// nextBlock returns the next block, and the size that it claims for its result. A size above 32 times the block is
+// impossible, because two bytes can stand for at most 64.
+func (s *snappyReader) nextBlock() (block []byte, size int, err error) {
 	block = s.rest
 	s.rest = nil
 	if s.framed {
@@ -101,6 +105,7 @@ func (s *snappyReader) next() (block []byte, size int, err error) {
 		end := 4 + binary.BigEndian.Uint32(block)
 		block, s.rest = block[4:end], block[end:]
 	}
+
 	size, err = s2.DecodedLen(block)
 	switch {
 	case size > s.limit:
@@ -117,7 +122,7 @@ func (s *snappyReader) Read(p []byte) (int, error) {
 		if len(s.rest) == 0 {
 			return 0, io.EOF
 		}
-		block, _, err := s.next()
+		block, _, err := s.nextBlock()
 		if err == nil {
 			s.buffer, err = s2.Decode(s.buffer, block)
 		}
@@ -126,6 +131,7 @@ func (s *snappyReader) Read(p []byte) (int, error) {
 		}
 		s.unread = s.buffer
 	}
+
 	n := copy(p, s.unread)
 	s.unread = s.unread[n:]
 	return n, nil

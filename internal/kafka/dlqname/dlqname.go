@@ -25,6 +25,7 @@ func (s Scheme) Matches(topic string) bool {
 	if s.Prefix != "" {
 		return strings.HasPrefix(topic, s.Prefix)
 	}
+
 	for _, template := range s.Templates {
 		pattern := placeholders.Replace(template)
 		if start, _, varies := strings.Cut(template, "{"); varies && shortened.MatchString(topic) {

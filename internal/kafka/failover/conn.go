@@ -13,11 +13,11 @@ import (
 const overdueAfter = 2 * time.Second
 
 // Watch returns a connection whose reads fail once the address is unreachable. Otherwise a client would spend its whole
-// timeout on each connection to an unresponsive broker. While the broker is slow, a read may instead outlast its deadline by
-// AnswerTimeout. The client must read only while it expects a response.
+// timeout on each connection to an unresponsive broker. While the broker is slow, a read may instead outlast its
+// deadline by SlowResponseTimeout. The client must read only while it expects a response.
 func (h *Health) Watch(c net.Conn) net.Conn {
 	w := &watchedConn{Conn: c, health: h}
-	w.overdue = time.AfterFunc(overdueAfter, w.check)
+	w.overdue = time.AfterFunc(overdueAfter, w.checkOverdueRead)
 	w.overdue.Stop()
 	return w
 }
@@ -52,7 +52,7 @@ func (w *watchedConn) Read(p []byte) (int, error) {
 	w.reading = false
 	w.overdue.Stop()
 	if n > 0 {
-		w.health.Answered()
+		w.health.RecordResponse()
 		w.health.monitor.recordWait(w.readStartedAt)
 	}
 	if w.abandoned && errors.Is(err, os.ErrDeadlineExceeded) {
@@ -63,7 +63,12 @@ func (w *watchedConn) Read(p []byte) (int, error) {
 
 // timedOutError returns the error of a read that the kernel has abandoned. Kafka clients retry after it.
 func timedOutError(conn net.Conn) error {
-	return &net.OpError{Op: "read", Net: "tcp", Addr: conn.RemoteAddr(), Err: os.NewSyscallError("read", syscall.ETIMEDOUT)}
+	return &net.OpError{
+		Op:   "read",
+		Net:  "tcp",
+		Addr: conn.RemoteAddr(),
+		Err:  os.NewSyscallError("read", syscall.ETIMEDOUT),
+	}
 }
 
 // extendDeadline gives a slow broker more time, once per deadline. It reports whether the read should continue.
@@ -74,7 +79,7 @@ func (w *watchedConn) extendDeadline() bool {
 		return false
 	}
 	w.mayExtend = false
-	return w.Conn.SetReadDeadline(time.Now().Add(AnswerTimeout)) == nil
+	return w.Conn.SetReadDeadline(time.Now().Add(SlowResponseTimeout)) == nil
 }
 
 // SetReadDeadline implements net.Conn.
@@ -90,7 +95,7 @@ func (w *watchedConn) SetDeadline(deadline time.Time) error {
 	return errors.Join(w.SetReadDeadline(deadline), w.SetWriteDeadline(deadline))
 }
 
-func (w *watchedConn) check() {
+func (w *watchedConn) checkOverdueRead() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if !w.reading {
@@ -98,12 +103,12 @@ func (w *watchedConn) check() {
 	}
 
 	w.health.monitor.recordWait(w.readStartedAt)
-	timeout := w.health.abandonAfter()
-	if w.health.SilentFor(timeout) {
+	timeout := w.health.stallTimeout()
+	if w.health.IsUnresponsiveFor(timeout) {
 		w.abandoned = true
 		_ = w.Conn.SetReadDeadline(time.Now()) // it fails only for a closed connection, whose read ends anyway
 		return
 	}
 	w.health.Suspect()
-	w.overdue.Reset(max(timeout-w.health.Silence(), HedgeDelay))
+	w.overdue.Reset(max(timeout-w.health.SuspectedFor(), HedgeDelay))
 }

@@ -23,14 +23,17 @@ func TestWatchedRead(t *testing.T) {
 				return nil, syscall.ETIMEDOUT
 			}})
 			defer m.Close()
+
 			client, broker := net.Pipe()
 			answer := time.AfterFunc(time.Minute, func() { broker.Write([]byte{1}) })
 			defer answer.Stop()
+
 			began := time.Now()
 			_, err := m.Health("broker").Watch(client).Read(make([]byte, 1))
 			gaveUp := errors.Is(err, syscall.ETIMEDOUT) && time.Since(began) == overdueAfter+timeout
 			if alive && err != nil || !alive && !gaveUp {
-				t.Errorf("Read, broker alive %v: got %v after %v, want success if alive, or else ETIMEDOUT after overdueAfter+timeout", alive, err, time.Since(began))
+				t.Errorf("Read, broker alive %v: got %v after %v, want success if alive, or else ETIMEDOUT after overdueAfter+timeout",
+					alive, err, time.Since(began))
 			}
 		})
 	}
@@ -39,20 +42,28 @@ func TestWatchedRead(t *testing.T) {
 // A client could not even replace the connection while its DNS queries are lost.
 func TestWatchedReadOutlivesDNS(t *testing.T) {
 	t.Parallel()
-	lost := &net.Resolver{PreferGo: true, Dial: func(context.Context, string, string) (net.Conn, error) { return nil, syscall.ETIMEDOUT }}
-	m := NewMonitor(Config{Timeout: time.Millisecond, Connect: func(ctx context.Context, address string) (net.Conn, error) {
-		return Dial(ctx, &net.Dialer{Timeout: time.Minute, Resolver: lost}, address)
-	}})
+	lost := &net.Resolver{PreferGo: true, Dial: func(context.Context, string, string) (net.Conn, error) {
+		return nil, syscall.ETIMEDOUT
+	}}
+	m := NewMonitor(Config{
+		Timeout: time.Millisecond,
+		Connect: func(ctx context.Context, address string) (net.Conn, error) {
+			return Dial(ctx, &net.Dialer{Timeout: time.Minute, Resolver: lost}, address)
+		},
+	})
 	defer m.Close()
+
 	health := m.Health("broker.test:9092")
-	health.probe(health.suspect().probeContext(t.Context()))
-	testkit.Eventually(t, "the verdict", health.Unreachable)
+	health.probeOnce(health.beginSuspicion().probeContext(t.Context()))
+	testkit.Eventually(t, "the verdict", health.IsUnreachable)
 	client, _ := net.Pipe()
 	w := health.Watch(client).(*watchedConn)
 	w.reading = true
-	w.check()
+	w.checkOverdueRead()
+
 	w.mu.Lock()
 	defer w.mu.Unlock()
+
 	w.reading = false
 	if w.abandoned {
 		t.Error("the connection was abandoned while only DNS failed, want it kept")

@@ -9,8 +9,8 @@ import (
 )
 
 const (
-	// A probe that gets a TCP connection costs the broker a handshake, even if it is abandoned. So such probes back off.
-	// With jitter, maxProbeGap must stay below AnswerTimeout, or a slow broker would seem unresponsive.
+	// A probe that gets a TCP connection costs the broker a handshake, even if it is abandoned. So such probes back
+	// off. With jitter, maxProbeGap must stay below SlowResponseTimeout, or a slow broker would seem unresponsive.
 	minProbeGap    = 3 * time.Second
 	maxProbeGap    = 20 * time.Second
 	probeGapFactor = 3
@@ -34,7 +34,7 @@ type endpointKey struct{ transport, address string }
 type endpoint struct {
 	suspicions   sync.Map    // the *Health of each *suspicion
 	hasResponded atomic.Bool // at any time, on any connection
-	isFollowed   atomic.Bool // a Monitor runs followSlowBroker
+	isFollowed   atomic.Bool // a Monitor runs probeWhileSlow
 
 	mu sync.Mutex
 
@@ -163,7 +163,7 @@ func (e *endpoint) lastProbeSuccess() time.Time {
 
 func (e *endpoint) endSuspicions() {
 	for s, health := range e.suspicions.Range {
-		health.(*Health).drop(s.(*suspicion))
+		health.(*Health).clearSuspicion(s.(*suspicion))
 	}
 }
 

@@ -32,6 +32,7 @@ func TestFirst(t *testing.T) {
 		}
 		return takes, sleep(ctx, takes)
 	}
+
 	for _, c := range []struct {
 		candidates   []time.Duration
 		winner, took time.Duration
@@ -44,8 +45,10 @@ func TestFirst(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			began := time.Now()
 			winner, err := First(t.Context(), c.candidates, HedgeDelay, try, nil)
-			if winner != c.winner || time.Since(began) != c.took || errors.Is(err, syscall.ECONNREFUSED) != (c.winner == 0) {
-				t.Errorf("First(%v): got %v after %v (%v), want %v after %v", c.candidates, winner, time.Since(began), err, c.winner, c.took)
+			if winner != c.winner || time.Since(began) != c.took ||
+				errors.Is(err, syscall.ECONNREFUSED) != (c.winner == 0) {
+				t.Errorf("First(%v): got %v after %v (%v), want %v after %v",
+					c.candidates, winner, time.Since(began), err, c.winner, c.took)
 			}
 		})
 	}
@@ -54,10 +57,11 @@ func TestFirst(t *testing.T) {
 func TestLateResultIsDiscarded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var discarded []time.Duration
-		winner, err := First(t.Context(), []time.Duration{time.Second, time.Millisecond}, HedgeDelay, func(_ context.Context, d time.Duration) (time.Duration, error) {
-			time.Sleep(d)
-			return d, nil
-		}, func(late time.Duration) { discarded = append(discarded, late) })
+		winner, err := First(t.Context(), []time.Duration{time.Second, time.Millisecond}, HedgeDelay,
+			func(_ context.Context, d time.Duration) (time.Duration, error) {
+				time.Sleep(d)
+				return d, nil
+			}, func(late time.Duration) { discarded = append(discarded, late) })
 		if err != nil || winner != time.Millisecond || !slices.Equal(discarded, []time.Duration{time.Second}) {
 			t.Errorf("First: got the winner %v, discarded %v, error %v, want 1ms and [1s]", winner, discarded, err)
 		}
@@ -77,10 +81,12 @@ func (b *broker) connect(ctx context.Context, _ string) (net.Conn, error) {
 	if b.gone.Load() {
 		return nil, errors.Join(sleep(ctx, timeout), os.ErrDeadlineExceeded)
 	}
+
 	answersIn := b.answersIn
 	if b.recovered.Load() {
 		answersIn = time.Millisecond
 	}
+
 	near, far := net.Pipe()
 	go func() {
 		far.Read(make([]byte, 1000))
@@ -89,6 +95,7 @@ func (b *broker) connect(ctx context.Context, _ string) (net.Conn, error) {
 			far.Write([]byte{0, 0, 0, 0})
 		}
 	}()
+
 	time.Sleep(b.connectsIn)
 	return near, nil
 }
@@ -120,12 +127,14 @@ func TestSilentBrokerAndItsReturn(t *testing.T) {
 		if took, err := b.dial(t); took != timeout || err == nil {
 			t.Fatalf("first dial: got %v after %v, want an error after %v", err, took, timeout)
 		}
+
 		for range 30 {
 			if took, err := b.dial(t); took != 0 || !errors.Is(err, ErrUnreachable) {
 				t.Fatalf("later dial: got %v after %v, want ErrUnreachable at once", err, took)
 			}
 			time.Sleep(time.Minute)
 		}
+
 		b.gone.Store(false)
 		time.Sleep(probeInterval)
 		if _, err := b.dial(t); err != nil {
@@ -138,11 +147,12 @@ func TestRemovedBrokerIsForgotten(t *testing.T) {
 	onBroker(t, &broker{}, func(t *testing.T, b *broker) {
 		b.gone.Store(true)
 		b.Suspect()
-		time.Sleep(forgetAfter + time.Minute)
+		time.Sleep(probeIdleTimeout + time.Minute)
 		probes := b.connections.Load()
 		time.Sleep(time.Hour)
-		if probes == 0 || b.connections.Load() != probes || b.Unreachable() {
-			t.Errorf("got %d probes, %d an hour later, unreachable %v; want some, then no more, and false", probes, b.connections.Load(), b.Unreachable())
+		if probes == 0 || b.connections.Load() != probes || b.IsUnreachable() {
+			t.Errorf("got %d probes, %d an hour later, unreachable %v; want some, then no more, and false",
+				probes, b.connections.Load(), b.IsUnreachable())
 		}
 	})
 }
@@ -155,8 +165,8 @@ func TestDistantAndSlowBroker(t *testing.T) {
 			}
 		}
 		b.Suspect()
-		time.Sleep(AnswerTimeout)
-		if b.Unreachable() {
+		time.Sleep(SlowResponseTimeout)
+		if b.IsUnreachable() {
 			t.Error("the broker is unreachable, want a late response to a probe to count")
 		}
 	})
@@ -169,27 +179,30 @@ func TestFrozenBroker(t *testing.T) {
 			t.Fatal(err)
 		}
 		time.Sleep(time.Minute)
-		if !b.Unreachable() || !b.SilentFor(timeout) || !b.endpoint.awaitsFirstResponse() {
+		if !b.IsUnreachable() || !b.IsUnresponsiveFor(timeout) || !b.endpoint.awaitsFirstResponse() {
 			t.Error("a frozen broker that accepts connections counts as responsive, want it unreachable")
 		}
 	})
 }
 
-// The client's own attempts time out, as with a certificate that makes a handshake hang. It also leaves without its answers.
+// The client's own attempts time out, as with a certificate that makes a handshake hang. It also leaves without its
+// answers.
 func TestClientCannotCondemnBroker(t *testing.T) {
 	onBroker(t, &broker{}, func(t *testing.T, b *broker) {
 		b.Try(t.Context(), func() error {
 			for range 60_000 {
 				b.Suspect()
 				time.Sleep(time.Millisecond)
-				if b.Unreachable() {
+				if b.IsUnreachable() {
 					t.Fatal("a healthy broker counts as unreachable")
 				}
 			}
 			return os.ErrDeadlineExceeded
 		})
-		if probes := b.connections.Load(); b.Unreachable() || probes > 120 {
-			t.Errorf("got %d probes in a minute and unreachable %v, want at most 120 and false", probes, b.Unreachable())
+
+		if probes := b.connections.Load(); b.IsUnreachable() || probes > 120 {
+			t.Errorf("got %d probes in a minute and unreachable %v, want at most 120 and false",
+				probes, b.IsUnreachable())
 		}
 	})
 }
@@ -201,10 +214,10 @@ func TestAnswersOutweighProbes(t *testing.T) {
 		for range 60 {
 			b.Suspect()
 			time.Sleep(time.Second)
-			if b.Unreachable() {
+			if b.IsUnreachable() {
 				t.Fatal("a broker that answers others counts as unreachable")
 			}
-			b.Answered()
+			b.RecordResponse()
 		}
 	})
 }

@@ -47,7 +47,7 @@ func (hs *handshake) isDone() bool {
 	}
 }
 
-func (hs *handshake) discard() {
+func (hs *handshake) cancelAndClose() {
 	hs.cancel()
 	<-hs.done
 	if hs.err == nil {
@@ -55,12 +55,13 @@ func (hs *handshake) discard() {
 	}
 }
 
-// Connect returns a connection on which nothing has been sent. It waits for the handshake as long as WithTimeout allows.
+// Connect returns a connection on which nothing has been sent. It waits for the handshake as long as WithTimeout
+// allows.
 //
-// A handshake that outlasts its caller continues as an orphan, which the next caller with the same Identity adopts. So a
-// caller can turn to another broker early, and its retries give a slow broker no additional work.
+// A handshake that outlasts its caller continues as an orphan, which the next caller with the same Identity adopts. So
+// a caller can turn to another broker early, and its retries give a slow broker no additional work.
 func (h *Health) Connect(ctx context.Context, connector Connector) (net.Conn, error) {
-	hs := h.adoptOrphan(connector.Identity)
+	hs := h.adoptOrphanHandshake(connector.Identity)
 	if hs == nil {
 		socket, err := connector.Dial(ctx, h.address)
 		if err != nil {
@@ -82,8 +83,8 @@ func (h *Health) Connect(ctx context.Context, connector Connector) (net.Conn, er
 	case <-waitCtx.Done():
 	}
 
-	if errors.Is(context.Cause(ctx), errOvertaken) || !h.keepOrphan(hs) {
-		hs.discard()
+	if errors.Is(context.Cause(ctx), errOvertaken) || !h.offerOrphanHandshake(hs) {
+		hs.cancelAndClose()
 	}
 	return nil, waitCtx.Err()
 }
@@ -111,32 +112,36 @@ func (h *Health) startHandshake(socket net.Conn, connector Connector) *handshake
 	return hs
 }
 
-// keepOrphan offers a handshake to later callers. It returns false if it cannot.
-func (h *Health) keepOrphan(hs *handshake) bool {
+// offerOrphanHandshake offers a handshake to later callers. It returns false if it cannot.
+func (h *Health) offerOrphanHandshake(hs *handshake) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+
 	if len(h.orphans) >= maxOrphans {
 		return false
 	}
 
-	kept := h.monitor.run(func() {
+	kept := h.monitor.goUnlessClosed(func() {
 		<-hs.done
 		if hs.err == nil {
 			_ = contexts.Sleep(h.monitor.ctx, orphanExpiry) // a closed Monitor discards the orphan at once
 		}
 		if h.takeOrphan(func(other *handshake) bool { return other == hs }) != nil {
-			hs.discard()
+			hs.cancelAndClose()
 		}
 	})
 	if kept {
 		h.orphans = append(h.orphans, hs)
 	}
+
 	return kept
 }
 
-// adoptOrphan returns a handshake that has succeeded, or is likely to, or nil.
-func (h *Health) adoptOrphan(identity string) *handshake {
-	succeeded := h.takeOrphan(func(hs *handshake) bool { return hs.identity == identity && hs.isDone() && hs.err == nil })
+// adoptOrphanHandshake returns a handshake that has succeeded, or is likely to, or nil.
+func (h *Health) adoptOrphanHandshake(identity string) *handshake {
+	succeeded := h.takeOrphan(func(hs *handshake) bool {
+		return hs.identity == identity && hs.isDone() && hs.err == nil
+	})
 	if succeeded != nil || !h.IsSlow() { // behind a balancer, an unfinished handshake may have met a frozen broker
 		return succeeded
 	}
@@ -172,7 +177,7 @@ func (h *Health) YieldToClients(ctx context.Context, isUrgent func() bool) error
 		if isUrgent() || needsNoHandshake || h.endpoint.takeBackgroundTurn() {
 			break
 		}
-		if h.Unreachable() {
+		if h.IsUnreachable() {
 			return h.unreachableError()
 		}
 		if err := contexts.Sleep(ctx, pollInterval); err != nil {
@@ -180,5 +185,6 @@ func (h *Health) YieldToClients(ctx context.Context, isUrgent func() bool) error
 		}
 		h.monitor.recordWait(startedAt)
 	}
+
 	return nil
 }

@@ -1,7 +1,8 @@
 // Package failover keeps an unresponsive broker from holding anybody up. The proxy and its own Kafka clients share it.
 //
-// A lost node sends no reset, so every attempt to reach it takes a whole time-out. First tries the next address meanwhile. A
-// Monitor remembers which addresses are unresponsive. Known has the brokers that can stand in for the bootstrap brokers.
+// A lost node sends no reset, so every attempt to reach it takes a whole time-out. First tries the next address
+// meanwhile. A Monitor remembers which addresses are unresponsive. Known has the brokers that can stand in for the
+// bootstrap brokers.
 //
 // A slow broker needs the opposite: more time, and fewer connections. Health tells the two apart, so read it first.
 package failover
@@ -22,17 +23,24 @@ var (
 	errOvertaken = errors.New("another address has answered first")
 )
 
-// First returns the result of the first candidate that succeeds, or else all errors in the order of the candidates. The next
-// attempt begins after delay, or when one fails. discard gets the results that come too late, and may be nil.
+// First returns the result of the first candidate that succeeds, or else all errors in the order of the candidates. The
+// next attempt begins after delay, or when one fails. discard gets the results that come too late, and may be nil.
 //
 // First waits for the attempts that it cancels, so try must return when its context ends.
-func First[C, T any](ctx context.Context, candidates []C, delay time.Duration, try func(context.Context, C) (T, error), discard func(T)) (winner T, err error) {
+func First[C, T any](
+	ctx context.Context,
+	candidates []C,
+	delay time.Duration,
+	try func(context.Context, C) (T, error),
+	discard func(T),
+) (winner T, err error) {
 	switch len(candidates) {
 	case 0:
 		return winner, errNoAddress
 	case 1:
 		return try(ctx, candidates[0])
 	}
+
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 
@@ -42,6 +50,7 @@ func First[C, T any](ctx context.Context, candidates []C, delay time.Duration, t
 	started := 0
 	running := 0
 	won := false
+
 	for {
 		var next <-chan time.Time
 		if !won && started < len(candidates) {
@@ -53,9 +62,11 @@ func First[C, T any](ctx context.Context, candidates []C, delay time.Duration, t
 			running++
 			next = time.After(delay)
 		}
+
 		if running == 0 {
 			break
 		}
+
 		select {
 		case <-next:
 		case i := <-ended:
@@ -71,8 +82,9 @@ func First[C, T any](ctx context.Context, candidates []C, delay time.Duration, t
 			}
 		}
 	}
+
 	if !won {
-		return winner, failures(errs)
+		return winner, candidateErrors(errs)
 	}
 	return winner, nil
 }
@@ -84,32 +96,37 @@ func Dial(ctx context.Context, dialer *net.Dialer, address string) (net.Conn, er
 	if err != nil || host == "" {
 		return dialer.DialContext(ctx, "tcp", address)
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, dialer.Timeout)
 	defer cancel()
-	noteUnresolved(ctx, true)
+
+	recordDNSPending(ctx, true)
 	ips, err := dialer.Resolver.LookupIPAddr(ctx, host)
 	if err != nil {
 		return nil, &net.OpError{Op: "dial", Net: "tcp", Err: err}
 	}
-	noteUnresolved(ctx, false)
+
+	recordDNSPending(ctx, false)
 	conn, err := First(ctx, ips, HedgeDelay, func(ctx context.Context, ip net.IPAddr) (net.Conn, error) {
 		return dialer.DialContext(ctx, "tcp", net.JoinHostPort(ip.String(), port))
 	}, func(late net.Conn) { late.Close() })
 	return conn, FirstError(err)
 }
 
-// failures has an error for each candidate.
-type failures []error
+// candidateErrors has an error for each candidate.
+type candidateErrors []error
 
 // Error gives all errors on one line.
-func (f failures) Error() string { return strings.ReplaceAll(errors.Join(f...).Error(), "\n", "; ") }
+func (e candidateErrors) Error() string {
+	return strings.ReplaceAll(errors.Join(e...).Error(), "\n", "; ")
+}
 
 // Unwrap returns the errors.
-func (f failures) Unwrap() []error { return f }
+func (e candidateErrors) Unwrap() []error { return e }
 
 // FirstError returns the error of the first candidate, from an error of First.
 func FirstError(err error) error {
-	if all, ok := err.(failures); ok {
+	if all, ok := err.(candidateErrors); ok {
 		return FirstError(all[0])
 	}
 	return err

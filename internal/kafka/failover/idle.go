@@ -38,7 +38,7 @@ func (c *idleConn) Write(p []byte) (int, error) {
 	c.mu.Lock()
 	if time.Since(c.usedAt) > verifyAfterIdle && !c.health.IsSlow() {
 		upload := time.Duration(len(p)/verifyBytesPerMillisecond) * time.Millisecond
-		c.verifier = time.AfterFunc(c.timeout+upload+verifyRoundTrips*min(c.roundTrip, c.timeout), c.drop)
+		c.verifier = time.AfterFunc(c.timeout+upload+verifyRoundTrips*min(c.roundTrip, c.timeout), c.closeAsDropped)
 	}
 	c.usedAt = time.Now()
 	c.mu.Unlock()
@@ -69,7 +69,7 @@ func (c *idleConn) recordResponse() {
 	}
 }
 
-func (c *idleConn) drop() {
+func (c *idleConn) closeAsDropped() {
 	c.mu.Lock()
 	c.isDropped = true
 	c.mu.Unlock()

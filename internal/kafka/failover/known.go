@@ -7,9 +7,9 @@ import (
 	"time"
 )
 
-// ListingLasts is for how long a response to Metadata shows that an address belongs to its cluster. By default, a cluster
-// itself needs about as long to miss a broker.
-const ListingLasts = 10 * time.Second
+// MetadataTTL is for how long a response to Metadata shows that an address belongs to its cluster. By default, a
+// cluster itself needs about as long to miss a broker.
+const MetadataTTL = 10 * time.Second
 
 // Cluster is the cluster id and the brokers in a Metadata response.
 type Cluster struct {
@@ -21,16 +21,17 @@ type Cluster struct {
 // and made again: one that begins after its bootstrap broker has died can only learn from the others.
 var clusters sync.Map
 
-func keyOf(bootstrap []string) string {
+func bootstrapKey(bootstrap []string) string {
 	return strings.ToLower(strings.Join(slices.Sorted(slices.Values(bootstrap)), ","))
 }
 
 // Remember records where some bootstrap addresses have led.
-func Remember(bootstrap []string, c Cluster) { clusters.Store(keyOf(bootstrap), c) }
+func Remember(bootstrap []string, c Cluster) { clusters.Store(bootstrapKey(bootstrap), c) }
 
-// Known returns what was last remembered. An address may belong to another cluster by now, so the caller must compare the id.
+// Known returns what was last remembered. An address may belong to another cluster by now, so the caller must compare
+// the id.
 func Known(bootstrap []string) Cluster {
-	found, _ := clusters.Load(keyOf(bootstrap))
+	found, _ := clusters.Load(bootstrapKey(bootstrap))
 	c, _ := found.(Cluster)
 	return c
 }

@@ -16,10 +16,10 @@ import (
 
 const (
 	probeInterval = time.Second
-	// forgetAfter ends the probes of an address that nobody asks for, such as a broker that was removed.
-	forgetAfter = 10 * time.Minute
+	// probeIdleTimeout ends the probes of an address that nobody asks for, such as a broker that was removed.
+	probeIdleTimeout = 10 * time.Minute
 	// setupTimeout limits a probe or a handshake. It is long, because abandoning either saves the broker no work.
-	setupTimeout = 2 * AnswerTimeout
+	setupTimeout = 2 * SlowResponseTimeout
 )
 
 // watchSuspicion probes the address until the suspicion ends. TCP dials overlap, so that a distant broker has all its
@@ -31,12 +31,13 @@ func (h *Health) watchSuspicion(ctx context.Context, s *suspicion) {
 
 	nextProbe := time.NewTimer(m.probeDelay())
 	defer nextProbe.Stop()
+
 	nextVerdict := time.NewTimer(m.cfg.Timeout)
 	defer nextVerdict.Stop()
 
 	wantedAt := s.since
 	reported := false
-	for time.Since(wantedAt) < forgetAfter {
+	for time.Since(wantedAt) < probeIdleTimeout {
 		select {
 		case <-ctx.Done():
 			if reported && m.ctx.Err() == nil {
@@ -45,7 +46,7 @@ func (h *Health) watchSuspicion(ctx context.Context, s *suspicion) {
 			return
 
 		case <-nextVerdict.C:
-			if !h.Unreachable() {
+			if !h.IsUnreachable() {
 				nextVerdict.Reset(probeInterval)
 			} else if m.cfg.Changed != nil {
 				reported = true
@@ -58,11 +59,12 @@ func (h *Health) watchSuspicion(ctx context.Context, s *suspicion) {
 				wantedAt = time.Now()
 			}
 			if h.endpoint.isProbeDue(h.probeNeededSince()) {
-				m.run(func() { h.probe(s.probeContext(ctx)) })
+				m.goUnlessClosed(func() { h.probeOnce(s.probeContext(ctx)) })
 			}
 		}
 	}
-	h.drop(s)
+
+	h.clearSuspicion(s)
 }
 
 // probeNeededSince returns the start of a suspicion whose verdict is near, and otherwise zero. The backoff from an
@@ -75,16 +77,17 @@ func (h *Health) probeNeededSince() time.Time {
 	return s.since
 }
 
-// probe ends the suspicions of the address, unless the address is unresponsive. A refusal ends them too, because clients
-// get a refusal at once anyway. ctx limits only the TCP dial.
-func (h *Health) probe(ctx context.Context) {
+// probeOnce ends the suspicions of the address, unless the address is unresponsive. A refusal ends them too, because
+// clients get a refusal at once anyway. ctx limits only the TCP dial.
+func (h *Health) probeOnce(ctx context.Context) {
 	m := h.monitor
 	conn, err := m.cfg.Connect(ctx, h.address)
 	if errors.Is(err, syscall.ECONNREFUSED) {
 		h.endpoint.recordClosedPort()
 	}
+
 	if err != nil {
-		if ctx.Err() == nil && !IsSilence(err) {
+		if ctx.Err() == nil && !IsNoResponse(err) {
 			h.endSuspicion()
 		}
 		return
@@ -95,10 +98,12 @@ func (h *Health) probe(ctx context.Context) {
 	if !ok {
 		return
 	}
+
 	// The request outlives the suspicion: the broker has the work anyway, and only the response shows that it is slow.
 	err = requestAPIVersions(m.ctx, conn)
 	h.endpoint.endProbe(startedAt, err == nil)
-	if m.ctx.Err() != nil || IsSilence(err) {
+
+	if m.ctx.Err() != nil || IsNoResponse(err) {
 		return
 	}
 
@@ -113,11 +118,11 @@ func (h *Health) probe(ctx context.Context) {
 // recordLateResponse marks the address as slow. A dead or frozen broker never responds, not even late.
 func (h *Health) recordLateResponse() {
 	h.endpoint.recordLateResponse()
-	h.monitor.run(h.followSlowBroker)
+	h.monitor.goUnlessClosed(h.probeWhileSlow)
 }
 
-// followSlowBroker probes an address until it is prompt again, so that its longer timeouts end as soon as they can.
-func (h *Health) followSlowBroker() {
+// probeWhileSlow probes an address until it is prompt again, so that its longer timeouts end as soon as they can.
+func (h *Health) probeWhileSlow() {
 	m := h.monitor
 	if !h.endpoint.isFollowed.CompareAndSwap(false, true) {
 		return
@@ -127,7 +132,8 @@ func (h *Health) followSlowBroker() {
 	for contexts.Sleep(m.ctx, probeInterval) == nil && h.endpoint.isSlow() {
 		if h.endpoint.isProbeDue(time.Time{}) {
 			h.Suspect()
-			m.run(func() { h.probe(m.ctx) }) // responses on old connections may end the suspicion before its own probe
+			// responses on old connections may end the suspicion before its own probe
+			m.goUnlessClosed(func() { h.probeOnce(m.ctx) })
 		}
 	}
 }

@@ -12,59 +12,65 @@ import (
 	"time"
 )
 
-// hangUpAttempts is how many connections to one address must end unanswered before that counts. If one of three brokers behind a
-// balancer is dead, chance does that once in 6,000 times.
-const hangUpAttempts = 8
+// maxHangUpAttempts is how many connections to one address must end unanswered before that counts. If one of three
+// brokers behind a balancer is dead, chance does that once in 6,000 times.
+const maxHangUpAttempts = 8
 
 // IsHangUp reports whether an error says that the peer has closed the connection.
 func IsHangUp(err error) bool {
-	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)
+	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.ECONNRESET) ||
+		errors.Is(err, syscall.EPIPE)
 }
 
-// DialBalanced connects to an address that may be a balancer. That accepts a connection before it knows whether the chosen
-// broker lives, and hangs up if not. So until the first byte of a response, the result connects again, and repeats what was written.
-// The first request must therefore be harmless, as ApiVersions is. No attempt begins after the time-out.
-func DialBalanced(ctx context.Context, timeout time.Duration, connect func(context.Context) (net.Conn, error)) (net.Conn, error) {
-	c := &balancedConn{connect: connect, lastStart: time.Now().Add(timeout)}
-	conn, err := c.dial(ctx)
+// DialBalanced connects to an address that may be a balancer. That accepts a connection before it knows whether the
+// chosen broker lives, and hangs up if not. So until the first byte of a response, the result connects again, and
+// repeats what was written. The first request must therefore be harmless, as ApiVersions is. No attempt begins after
+// the time-out.
+func DialBalanced(
+	ctx context.Context,
+	timeout time.Duration,
+	connect func(context.Context) (net.Conn, error),
+) (net.Conn, error) {
+	c := &balancedConn{connect: connect, retryDeadline: time.Now().Add(timeout)}
+	conn, err := c.dialRetryingHangUps(ctx)
 	if err != nil {
 		return nil, err
 	}
 	c.conn = conn
-	c.open, c.end = context.WithCancel(context.WithoutCancel(ctx))
+	c.openCtx, c.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	return c, nil
 }
 
 type balancedConn struct {
-	connect   func(context.Context) (net.Conn, error)
-	attempts  int // only the reader counts them
-	lastStart time.Time
-	open      context.Context // until Close
-	end       context.CancelFunc
+	connect       func(context.Context) (net.Conn, error)
+	attempts      int // only the reader counts them
+	retryDeadline time.Time
+	openCtx       context.Context // until Close
+	cancel        context.CancelFunc
 
 	mu                          sync.Mutex
 	conn                        net.Conn
-	answered                    bool
+	hasResponse                 bool
 	written                     []byte // before the first response
 	readDeadline, writeDeadline time.Time
 }
 
-// dial also repeats a TLS handshake that ends with a hang-up.
-func (c *balancedConn) dial(ctx context.Context) (net.Conn, error) {
+// dialRetryingHangUps also repeats a TLS handshake that ends with a hang-up.
+func (c *balancedConn) dialRetryingHangUps(ctx context.Context) (net.Conn, error) {
 	for {
 		c.attempts++
 		conn, err := c.connect(ctx)
-		if !c.triesAgain(err) {
+		if !c.shouldRedial(err) {
 			return conn, err
 		}
 	}
 }
 
-func (c *balancedConn) triesAgain(err error) bool {
-	return IsHangUp(err) && c.attempts < hangUpAttempts && time.Now().Before(c.lastStart)
+func (c *balancedConn) shouldRedial(err error) bool {
+	return IsHangUp(err) && c.attempts < maxHangUpAttempts && time.Now().Before(c.retryDeadline)
 }
 
-func (c *balancedConn) current() net.Conn {
+func (c *balancedConn) currentConn() net.Conn {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.conn
@@ -74,13 +80,14 @@ func (c *balancedConn) current() net.Conn {
 func (c *balancedConn) Write(p []byte) (int, error) {
 	c.mu.Lock()
 	conn := c.conn
-	answered := c.answered
-	if !answered {
+	hasResponse := c.hasResponse
+	if !hasResponse {
 		c.written = append(c.written, p...)
 	}
 	c.mu.Unlock()
+
 	n, err := conn.Write(p)
-	if !answered && IsHangUp(err) {
+	if !hasResponse && IsHangUp(err) {
 		return len(p), nil
 	}
 	return n, err
@@ -89,52 +96,58 @@ func (c *balancedConn) Write(p []byte) (int, error) {
 // Read implements net.Conn.
 func (c *balancedConn) Read(p []byte) (int, error) {
 	for {
-		n, err := c.current().Read(p)
-		answered := c.noteRead(n)
-		if answered || !c.triesAgain(err) {
+		n, err := c.currentConn().Read(p)
+		hasResponse := c.recordBytesRead(n)
+		if hasResponse || !c.shouldRedial(err) {
 			return n, err
 		}
-		if c.reconnect() {
+		if c.reconnectAndResend() {
 			continue
 		}
 		if c.readIsOverdue() {
 			return n, os.ErrDeadlineExceeded
 		}
+
 		return n, err
 	}
 }
 
-func (c *balancedConn) noteRead(n int) (answered bool) {
+func (c *balancedConn) recordBytesRead(n int) (hasResponse bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if n > 0 {
-		c.answered = true
+		c.hasResponse = true
 		c.written = nil
 	}
-	return c.answered
+	return c.hasResponse
 }
 
-// reconnect replaces the connection, and reports whether that has worked.
-func (c *balancedConn) reconnect() bool {
-	ctx, cancel := context.WithDeadline(c.open, c.reconnectDeadline())
+// reconnectAndResend replaces the connection, and reports whether that has worked.
+func (c *balancedConn) reconnectAndResend() bool {
+	ctx, cancel := context.WithDeadline(c.openCtx, c.reconnectDeadline())
 	defer cancel()
-	conn, err := c.dial(ctx)
+
+	conn, err := c.dialRetryingHangUps(ctx)
 	if err != nil {
 		return false
 	}
+
 	c.mu.Lock()
-	if c.open.Err() != nil {
+	if c.openCtx.Err() != nil {
 		c.mu.Unlock()
 		conn.Close()
 		return false
 	}
+
 	c.conn.Close()
 	c.conn = conn
+
 	// If one of these fails, so does the next read.
 	_ = conn.SetReadDeadline(c.readDeadline)
 	_ = conn.SetWriteDeadline(c.writeDeadline)
 	request := slices.Clone(c.written)
 	c.mu.Unlock()
+
 	_, err = conn.Write(request)
 	return err == nil || IsHangUp(err)
 }
@@ -143,10 +156,10 @@ func (c *balancedConn) reconnect() bool {
 func (c *balancedConn) reconnectDeadline() time.Time {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if !c.readDeadline.IsZero() && c.readDeadline.Before(c.lastStart) {
+	if !c.readDeadline.IsZero() && c.readDeadline.Before(c.retryDeadline) {
 		return c.readDeadline
 	}
-	return c.lastStart
+	return c.retryDeadline
 }
 
 func (c *balancedConn) readIsOverdue() bool {
@@ -157,8 +170,8 @@ func (c *balancedConn) readIsOverdue() bool {
 
 // Close implements net.Conn.
 func (c *balancedConn) Close() error {
-	c.end()
-	return c.current().Close()
+	c.cancel()
+	return c.currentConn().Close()
 }
 
 // SetDeadline implements net.Conn.
@@ -183,7 +196,7 @@ func (c *balancedConn) SetWriteDeadline(t time.Time) error {
 }
 
 // LocalAddr implements net.Conn.
-func (c *balancedConn) LocalAddr() net.Addr { return c.current().LocalAddr() }
+func (c *balancedConn) LocalAddr() net.Addr { return c.currentConn().LocalAddr() }
 
 // RemoteAddr implements net.Conn.
-func (c *balancedConn) RemoteAddr() net.Addr { return c.current().RemoteAddr() }
+func (c *balancedConn) RemoteAddr() net.Addr { return c.currentConn().RemoteAddr() }

@@ -33,15 +33,18 @@ func TestMonitorsShareProbes(t *testing.T) {
 			m.Health("kafka:9092").Suspect()
 			time.Sleep(time.Millisecond)
 		}
+
 		for range 4 {
 			suspect(shared, "one CA")
 		}
+
 		suspect(other, "another CA")
 
 		time.Sleep(time.Minute)
 		shared.connections.Store(0)
 		other.connections.Store(0)
 		time.Sleep(time.Minute)
+
 		for _, b := range []*broker{shared, other} {
 			if probes := b.connections.Load(); probes < 2 || probes > 4 {
 				t.Errorf("got %d probes in the second minute, want 2 to 4 for each transport", probes)
@@ -60,6 +63,7 @@ func TestSlowBrokerStaysReachableUntilItDies(t *testing.T) {
 				t.Fatalf("the broker no longer counts as slow after %d s, want it to", second)
 			}
 		}
+
 		if probes := b.connections.Load(); probes > 45 {
 			t.Errorf("got %d probes in ten minutes, want at most 45", probes)
 		}
@@ -67,8 +71,9 @@ func TestSlowBrokerStaysReachableUntilItDies(t *testing.T) {
 		b.gone.Store(true)
 		time.Sleep(b.answersIn + time.Second)
 		b.Suspect()
-		time.Sleep(AnswerTimeout)
-		if !b.Unreachable() || b.RespondsLate() {
+		time.Sleep(SlowResponseTimeout)
+
+		if !b.IsUnreachable() || b.RespondsLate() {
 			t.Error("the dead broker counts as slow, want unreachable")
 		}
 	})
@@ -81,7 +86,7 @@ func TestRecoveredBrokerFailsOverQuickly(t *testing.T) {
 		b.gone.Store(true)
 		b.Suspect()
 		time.Sleep(timeout)
-		if !b.Unreachable() {
+		if !b.IsUnreachable() {
 			t.Errorf("the broker is reachable %v after its death, want unreachable", timeout)
 		}
 	})
@@ -92,10 +97,10 @@ func TestBackoffCondemnsNoHealthyBroker(t *testing.T) {
 		b.Suspect()
 		time.Sleep(20 * time.Second)
 		b.recovered.Store(true)
-		b.Answered()
+		b.RecordResponse()
 		b.Suspect()
 		time.Sleep(timeout)
-		if b.Unreachable() {
+		if b.IsUnreachable() {
 			t.Error("the recovered broker is unreachable, want a probe before the verdict")
 		}
 	})
@@ -124,20 +129,22 @@ func TestRetryAdoptsOnlyItsOwnHandshake(t *testing.T) {
 			var handshakes lateHandshakes
 			startedAt := time.Now()
 			_, err := b.Connect(t.Context(), handshakes.connector("alice"))
-			if !IsSilence(err) || time.Since(startedAt) != timeout {
+			if !IsNoResponse(err) || time.Since(startedAt) != timeout {
 				t.Fatalf("got %v after %v, want a timeout after %v", err, time.Since(startedAt), timeout)
 			}
 
 			time.Sleep(3 * time.Second)
 			_, err = b.Connect(t.Context(), handshakes.connector(identity))
 			if err != nil || len(handshakes.peers) != wantDials {
-				t.Errorf("%s got error %v after %d dials, want a connection after %d", identity, err, len(handshakes.peers), wantDials)
+				t.Errorf("%s got error %v after %d dials, want a connection after %d",
+					identity, err, len(handshakes.peers), wantDials)
 			}
 
 			handshakes.peers[0].SetReadDeadline(time.Now().Add(time.Hour))
 			_, err = handshakes.peers[0].Read(make([]byte, 1))
 			if closed, wantClosed := err == io.EOF, identity != "alice"; closed != wantClosed {
-				t.Errorf("after the retry of %s, the first connection is closed: %v, want %v", identity, closed, wantClosed)
+				t.Errorf("after the retry of %s, the first connection is closed: %v, want %v",
+					identity, closed, wantClosed)
 			}
 		})
 	}

@@ -19,14 +19,14 @@ const (
 // extendIfSlow returns a timeout for one response, which is longer for a slow broker.
 func (h *Health) extendIfSlow(timeout time.Duration) time.Duration {
 	if h.endpoint.isSlow() {
-		return max(timeout, AnswerTimeout)
+		return max(timeout, SlowResponseTimeout)
 	}
 	return timeout
 }
 
-// abandonAfter returns how long work on an open connection may wait. A broker of unknown speed gets twice Config.Timeout,
-// which by default is the connection setup timeout of Kafka's Java client.
-func (h *Health) abandonAfter() time.Duration {
+// stallTimeout returns how long work on an open connection may wait. A broker of unknown speed gets twice
+// Config.Timeout, which by default is the connection setup timeout of Kafka's Java client.
+func (h *Health) stallTimeout() time.Duration {
 	if h.endpoint.awaitsFirstResponse() {
 		return 2 * h.monitor.cfg.Timeout
 	}
@@ -34,13 +34,13 @@ func (h *Health) abandonAfter() time.Duration {
 }
 
 // WithTimeout limits the first round trips on a new connection. Together they get Config.Timeout, but each gets
-// AnswerTimeout while the broker is slow.
+// SlowResponseTimeout while the broker is slow.
 func (h *Health) WithTimeout(ctx context.Context, roundTrips int) (context.Context, context.CancelFunc) {
 	return withGrowingTimeout(ctx, h.monitor.cfg.Timeout, func() time.Duration {
 		if h.IsSlow() {
-			return time.Duration(roundTrips) * AnswerTimeout
+			return time.Duration(roundTrips) * SlowResponseTimeout
 		}
-		return h.abandonAfter()
+		return h.stallTimeout()
 	})
 }
 
@@ -48,7 +48,7 @@ func (h *Health) WithTimeout(ctx context.Context, roundTrips int) (context.Conte
 // brokers, because a new attempt would only queue the same handshakes and requests again.
 func (m *Monitor) WithAttemptTimeout(ctx context.Context, timeout time.Duration) (context.Context, context.CancelFunc) {
 	return withGrowingTimeout(ctx, timeout, func() time.Duration {
-		return min(timeout+roundTripsPerAttempt*m.latency(), maxAttempt)
+		return min(timeout+roundTripsPerAttempt*m.recentMaxLatency(), maxAttempt)
 	})
 }
 
@@ -61,17 +61,18 @@ func (m *Monitor) recordWait(startedAt time.Time) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	// A similar wait renews the record, so that the record does not expire between two waits.
-	if 2*wait >= m.longWait || time.Since(m.longWaitAt) > AnswerTimeout/2 {
+	if 2*wait >= m.longWait || time.Since(m.longWaitAt) > SlowResponseTimeout/2 {
 		m.longWait = wait
 		m.longWaitAt = time.Now()
 	}
 }
 
-// latency estimates the longest recent wait for a handshake or a response. It is 0 while all brokers are prompt.
-func (m *Monitor) latency() (latency time.Duration) {
+// recentMaxLatency estimates the longest recent wait for a handshake or a response. It is 0 while all brokers are
+// prompt.
+func (m *Monitor) recentMaxLatency() (latency time.Duration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if time.Since(m.longWaitAt) <= AnswerTimeout {
+	if time.Since(m.longWaitAt) <= SlowResponseTimeout {
 		latency = m.longWait
 	}
 	if slices.ContainsFunc(slices.Collect(maps.Values(m.health)), (*Health).IsSlow) {
@@ -99,6 +100,7 @@ func withGrowingTimeout(
 		ctx.timedOut.Store(inner.Err() == nil)
 		cancel()
 	})
+
 	return ctx, func() {
 		timer.Stop()
 		cancel()

@@ -26,15 +26,27 @@ func TestCluster(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	pool := x509.NewCertPool()
 	pool.AddCert(ca.Leaf)
 	cluster := testkit.Broker(t, kfake.EnableSASL(), kfake.Superuser("SCRAM-SHA-256", "alice", "secret"),
-		kfake.TLS(&tls.Config{Certificates: []tls.Certificate{pair}, ClientAuth: tls.RequireAndVerifyClientCert, ClientCAs: pool}))
-	for name, text := range map[string][]byte{"ca": ca.Cert, "cert": own.Cert, "key": own.Key, "password": []byte("secret\n")} {
+		kfake.TLS(&tls.Config{
+			Certificates: []tls.Certificate{pair},
+			ClientAuth:   tls.RequireAndVerifyClientCert,
+			ClientCAs:    pool,
+		}))
+
+	for name, text := range map[string][]byte{
+		"ca":       ca.Cert,
+		"cert":     own.Cert,
+		"key":      own.Key,
+		"password": []byte("secret\n"),
+	} {
 		if err := os.WriteFile(filepath.Join(dir, name), text, 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	t.Chdir(dir)
 	for text, works := range map[string]bool{
 		`{tls: {ca: ca, cert: cert, key: key}, sasl: {mechanism: SCRAM-SHA-256, username: alice, password_file: password}}`: true,
@@ -47,14 +59,17 @@ func TestCluster(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		client, err := kgo.NewClient(append(opts, kgo.RequestRetries(0))...)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 		if err := client.Ping(ctx); (err == nil) != works {
 			t.Errorf("Ping with %s: got %v, want success: %v", text, err, works)
 		}
+
 		cancel()
 		client.Close()
 	}
@@ -67,7 +82,8 @@ func TestEmptyPassword(t *testing.T) {
 		t.Fatal(err)
 	}
 	c := Cluster{SASL: &SASL{Mechanism: "PLAIN", Username: "alice", PasswordFile: file}}
-	if _, err := c.Options("test"); err == nil || !strings.Contains(err.Error(), "sasl.password_file: the file is empty") {
+	if _, err := c.Options("test"); err == nil ||
+		!strings.Contains(err.Error(), "sasl.password_file: the file is empty") {
 		t.Error(err)
 	}
 }

@@ -17,7 +17,8 @@ import (
 )
 
 const (
-	// BrokersDefault leaves the number of replicas to default.replication.factor, which is 1 unless somebody has set it.
+	// BrokersDefault leaves the number of replicas to default.replication.factor, which is 1 unless somebody has set
+	// it.
 	BrokersDefault = -1
 	// SafeReplicas lets a topic with min.insync.replicas=2 work while one broker is down.
 	SafeReplicas = 3
@@ -40,8 +41,8 @@ type Created struct {
 	Fallback string
 }
 
-// CreateError is the broker's reason for not creating a topic. Only its message says, for example, that the name collides
-// with one that has a dot in place of an underscore.
+// CreateError is the broker's reason for not creating a topic. Only its message says, for example, that the name
+// collides with one that has a dot in place of an underscore.
 type CreateError struct {
 	Code    *kerr.Error
 	Message string
@@ -61,26 +62,31 @@ func (e *CreateError) Summary() string { return e.Error() }
 // Unwrap returns the code.
 func (e *CreateError) Unwrap() error { return e.Code }
 
-// Create creates the topic, or only asks whether that would work. It drops its own choices one by one while the cluster refuses them.
+// Create creates the topic, or only asks whether that would work. It drops its own choices one by one while the cluster
+// refuses them.
 func (t NewTopic) Create(ctx context.Context, client *kgo.Client, validateOnly bool) (Created, error) {
 	if t.Configs == nil {
 		t.Configs = []map[string]*string{nil}
 	}
+
 	plan, err := t.planReplicas(ctx, client)
 	if err != nil {
 		return Created{}, err
 	}
+
 	var refusal, reason error // the latest; and the latest that is not about the size of the cluster
 	for _, replicas := range plan.choices {
 		for _, configs := range t.Configs {
-			made, err := t.request(ctx, client, replicas, configs, validateOnly)
+			made, err := t.sendCreateRequest(ctx, client, replicas, configs, validateOnly)
 			if err == nil {
 				// A user without DescribeConfigs is not told the default.
 				got := max(replicas, made.ReplicationFactor, 1)
-				notes := []string{t.fallback(got < plan.expected, plan.expected, configs, cmp.Or(reason, refusal)), plan.demand.unmet(t.Name, got)}
+				notes := []string{t.describeFallback(got < plan.expected, plan.expected, configs,
+					cmp.Or(reason, refusal)), plan.requirement.warningIfUnmet(t.Name, got)}
 				notes = slices.DeleteFunc(notes, func(note string) bool { return note == "" })
 				return Created{ID: made.ID, Fallback: strings.Join(notes, "; ")}, nil
 			}
+
 			refusal = err
 			if errors.Is(err, kerr.InvalidReplicationFactor) {
 				break
@@ -91,64 +97,78 @@ func (t NewTopic) Create(ctx context.Context, client *kgo.Client, validateOnly b
 			reason = err
 		}
 	}
+
 	return Created{}, cmp.Or(reason, refusal)
 }
 
 // replicaPlan has the numbers of replicas for a new topic.
 type replicaPlan struct {
-	choices  []int16 // to try, the best first
-	expected int16   // the user has to be told if the cluster refuses so many
-	demand   demand
+	choices     []int16 // to try, the best first
+	expected    int16   // the user has to be told if the cluster refuses so many
+	requirement replicaRequirement
 }
 
 func (t NewTopic) planReplicas(ctx context.Context, client *kgo.Client) (replicaPlan, error) {
 	if t.Replicas != 0 {
 		return replicaPlan{choices: []int16{t.Replicas}}, nil
 	}
+
 	cluster, err := Metadata(ctx, client)
 	if err != nil {
 		return replicaPlan{}, err
 	}
+
 	// Metadata leaves out brokers that are down, but the controller gives them replicas. So only trying tells.
-	plan := replicaPlan{choices: []int16{SafeReplicas, 2, BrokersDefault, 1}, expected: int16(min(len(cluster.Brokers), SafeReplicas))}
+	plan := replicaPlan{
+		choices:  []int16{SafeReplicas, 2, BrokersDefault, 1},
+		expected: int16(min(len(cluster.Brokers), SafeReplicas)),
+	}
+
 	switch {
 	case len(cluster.Brokers) > SafeReplicas:
-		usual, _ := t.request(ctx, client, BrokersDefault, nil, true) // without a response, three are enough
+		usual, _ := t.sendCreateRequest(ctx, client, BrokersDefault, nil, true) // without a response, three are enough
 		if usual.ReplicationFactor > SafeReplicas {
 			plan.choices = slices.Insert(plan.choices, 0, usual.ReplicationFactor)
 		}
 	case len(cluster.Brokers) < SafeReplicas && len(cluster.Brokers) > 0:
-		plan.demand = t.readDemand(ctx, client, cluster.Brokers[0].NodeID)
+		plan.requirement = t.readReplicaRequirement(ctx, client, cluster.Brokers[0].NodeID)
 	}
 	return plan, nil
 }
 
-// demand is how many replicas a setting of the brokers asks for, up to SafeReplicas. It tells a cluster whose other brokers
-// have not registered yet from one that is small on purpose.
-type demand struct {
+// replicaRequirement is how many replicas a setting of the brokers asks for, up to SafeReplicas. It tells a cluster
+// whose other brokers have not registered yet from one that is small on purpose.
+type replicaRequirement struct {
 	setting  string
 	replicas int16
 }
 
-func (t NewTopic) readDemand(ctx context.Context, client *kgo.Client, broker int32) (highest demand) {
+func (t NewTopic) readReplicaRequirement(
+	ctx context.Context,
+	client *kgo.Client,
+	broker int32,
+) (highest replicaRequirement) {
 	// This needs no further permission, unlike the brokers' settings.
-	if _, err := t.request(ctx, client, BrokersDefault, nil, true); errors.Is(err, kerr.InvalidReplicationFactor) {
-		return demand{"default.replication.factor", SafeReplicas}
+	if _, err := t.sendCreateRequest(ctx, client, BrokersDefault, nil, true); errors.Is(err,
+		kerr.InvalidReplicationFactor) {
+		return replicaRequirement{setting: "default.replication.factor", replicas: SafeReplicas}
 	}
-	keys := []string{"min.insync.replicas", "offsets.topic.replication.factor", "share.coordinator.state.topic.replication.factor"}
+
+	keys := []string{"min.insync.replicas", "offsets.topic.replication.factor",
+		"share.coordinator.state.topic.replication.factor"}
 	configs, _ := Configs(ctx, client, kmsg.ConfigResourceTypeBroker, fmt.Sprint(broker), keys...) // optional
 	for _, key := range keys {
 		replicas, _ := strconv.Atoi(configs[key]) // 0 if it is not known
 		if replicas > int(highest.replicas) {
-			highest = demand{key, int16(min(replicas, SafeReplicas))}
+			highest = replicaRequirement{setting: key, replicas: int16(min(replicas, SafeReplicas))}
 		}
 	}
 	return highest
 }
 
-// unmet returns a warning if a topic has got fewer replicas, and otherwise "".
-func (d demand) unmet(topic string, got int16) string {
-	if got >= d.replicas {
+// warningIfUnmet returns a warning if a topic has got fewer replicas, and otherwise "".
+func (r replicaRequirement) warningIfUnmet(topic string, got int16) string {
+	if got >= r.replicas {
 		return ""
 	}
 	replicas := "1 replica"
@@ -156,59 +176,78 @@ func (d demand) unmet(topic string, got int16) string {
 		replicas = fmt.Sprint(got, " replicas")
 	}
 	return fmt.Sprintf("the topic %s is created with only %s, although the brokers' %s asks for more "+
-		"(if further brokers are still starting, add replicas afterwards with kafka-reassign-partitions.sh)", topic, replicas, d.setting)
+		"(if further brokers are still starting, add replicas afterwards with kafka-reassign-partitions.sh)", topic,
+		replicas, r.setting)
 }
 
-func (t NewTopic) request(ctx context.Context, client *kgo.Client, replicas int16, configs map[string]*string, validateOnly bool) (kadm.CreateTopicResponse, error) {
+func (t NewTopic) sendCreateRequest(
+	ctx context.Context,
+	client *kgo.Client,
+	replicas int16,
+	configs map[string]*string,
+	validateOnly bool,
+) (kadm.CreateTopicResponse, error) {
 	create := kadm.NewClient(client).CreateTopics
 	if validateOnly {
 		create = kadm.NewClient(client).ValidateCreateTopics
 	}
-	answers, err := create(ctx, t.Partitions, replicas, configs, t.Name)
-	answer := answers[t.Name]
-	if code, refused := errors.AsType[*kerr.Error](answer.Err); refused {
-		err = &CreateError{code, answer.ErrMessage}
+	responses, err := create(ctx, t.Partitions, replicas, configs, t.Name)
+	resp := responses[t.Name]
+	if code, refused := errors.AsType[*kerr.Error](resp.Err); refused {
+		err = &CreateError{Code: code, Message: resp.ErrMessage}
 	}
-	return answer, err
+	return resp, err
 }
 
-func (t NewTopic) fallback(tooFew bool, expected int16, configs map[string]*string, why error) string {
-	var lacks []string
+func (t NewTopic) describeFallback(tooFew bool, expected int16, configs map[string]*string, reason error) string {
+	var missing []string
 	if tooFew {
-		lacks = append(lacks, fmt.Sprint(expected, " replicas"))
+		missing = append(missing, fmt.Sprint(expected, " replicas"))
 	}
+
 	best := t.Configs[0]
 	for _, key := range slices.Sorted(maps.Keys(best)) {
 		if configs[key] == nil || *configs[key] != *best[key] {
-			lacks = append(lacks, key+"="+*best[key])
+			missing = append(missing, key+"="+*best[key])
 		}
 	}
-	if lacks == nil {
+
+	if missing == nil {
 		return ""
 	}
-	return fmt.Sprintf("the topic %s is created without %s, because the cluster responded with %v", t.Name, strings.Join(lacks, ", "), why)
+
+	return fmt.Sprintf("the topic %s is created without %s, because the cluster responded with %v",
+		t.Name, strings.Join(missing, ", "), reason)
 }
 
-// ReplicaRisk says how the death of one broker would take a topic, or returns "". configs has the topic's settings, and may
-// be nil. A cluster of one broker has no choice, and gets no warning.
-func ReplicaRisk(ctx context.Context, client kmsg.Requestor, topic string, configs map[string]string) (problem, hint string) {
+// ReplicaRisk says how the death of one broker would take a topic, or returns "". configs has the topic's settings, and
+// may be nil. A cluster of one broker has no choice, and gets no warning.
+func ReplicaRisk(
+	ctx context.Context,
+	client kmsg.Requestor,
+	topic string,
+	configs map[string]string,
+) (problem, hint string) {
 	cluster, err := Metadata(ctx, client, topic)
 	hasPartitions := err == nil && len(cluster.Topics) == 1 && len(cluster.Topics[0].Partitions) > 0
 	if !hasPartitions || len(cluster.Brokers) < 2 {
 		return "", ""
 	}
+
 	partitions := cluster.Topics[0].Partitions
 	fewest := len(partitions[0].Replicas)
 	for _, p := range partitions {
 		fewest = min(fewest, len(p.Replicas))
 	}
+
 	const add = "add replicas with kafka-reassign-partitions.sh"
 	needed, _ := strconv.Atoi(configs["min.insync.replicas"]) // 0 if it is not known
 	switch {
 	case fewest == 1:
 		return "with only one replica, it fails when one broker does, and loses records with that broker's disk", add
 	case fewest <= needed:
-		return fmt.Sprintf("with %d replicas and min.insync.replicas=%d, it cannot be written while one broker is down", fewest, needed), add + ", or lower that setting"
+		return fmt.Sprintf("with %d replicas and min.insync.replicas=%d, it cannot be written while one broker is down",
+			fewest, needed), add + ", or lower that setting"
 	}
 	return "", ""
 }
@@ -222,11 +261,11 @@ func CheckAvailable(ctx context.Context, client *kgo.Client, topic string) error
 	if err != nil {
 		return err
 	}
-	return availability(partitions, minInSync)
+	return checkPartitionsWritable(partitions, minInSync)
 }
 
-// CheckAnyAvailable returns ErrUnavailable if the brokers say that none of some partitions takes records, and otherwise nil.
-// The indexes count modulo the number of partitions.
+// CheckAnyAvailable returns ErrUnavailable if the brokers say that none of some partitions takes records, and otherwise
+// nil. The indexes count modulo the number of partitions.
 func CheckAnyAvailable(ctx context.Context, client *kgo.Client, topic string, indexes []int32) error {
 	partitions, minInSync, _ := describeReplicas(ctx, client, topic) // without a response there is no evidence
 	count := int32(len(partitions))
@@ -234,14 +273,18 @@ func CheckAnyAvailable(ctx context.Context, client *kgo.Client, topic string, in
 		return !slices.ContainsFunc(indexes, func(index int32) bool { return index%count == p.Partition })
 	})
 	for one := range slices.Chunk(partitions, 1) {
-		if availability(one, minInSync) == nil {
+		if checkPartitionsWritable(one, minInSync) == nil {
 			return nil
 		}
 	}
-	return availability(partitions, minInSync)
+	return checkPartitionsWritable(partitions, minInSync)
 }
 
-func describeReplicas(ctx context.Context, client *kgo.Client, topic string) (partitions []kmsg.MetadataResponseTopicPartition, minInSync int, err error) {
+func describeReplicas(
+	ctx context.Context,
+	client *kgo.Client,
+	topic string,
+) (partitions []kmsg.MetadataResponseTopicPartition, minInSync int, err error) {
 	found, err := Topic(ctx, client, topic)
 	if err != nil {
 		return nil, 0, err
@@ -251,13 +294,14 @@ func describeReplicas(ctx context.Context, client *kgo.Client, topic string) (pa
 	return found.Partitions, minInSync, nil
 }
 
-func availability(partitions []kmsg.MetadataResponseTopicPartition, minInSync int) error {
+func checkPartitionsWritable(partitions []kmsg.MetadataResponseTopicPartition, minInSync int) error {
 	for _, p := range partitions {
 		if p.Leader < 0 {
 			return fmt.Errorf("%w: partition %d has no leader", ErrUnavailable, p.Partition)
 		}
 		if len(p.ISR) < min(minInSync, len(p.Replicas)) {
-			return fmt.Errorf("%w: min.insync.replicas is %d, and partition %d has %d in sync", ErrUnavailable, minInSync, p.Partition, len(p.ISR))
+			return fmt.Errorf("%w: min.insync.replicas is %d, and partition %d has %d in sync",
+				ErrUnavailable, minInSync, p.Partition, len(p.ISR))
 		}
 	}
 	return nil

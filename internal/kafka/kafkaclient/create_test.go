@@ -37,23 +37,54 @@ func TestReplicasOfNewTopics(t *testing.T) {
 		set, want                int16
 		says                     string
 	}{
-		"three brokers":             {alive: 3, usual: 1, most: 9, want: 3},
-		"one is down":               {alive: 2, down: 1, usual: 1, most: 9, want: 3},
-		"two brokers":               {alive: 2, usual: 1, most: 9, want: 2},
-		"one broker":                {alive: 1, usual: 1, most: 9, want: 1},
-		"one of three has started":  {alive: 1, usual: 3, most: 9, want: 1, says: "only 1 replica, although the brokers' default.replication.factor"},
+		"three brokers": {alive: 3, usual: 1, most: 9, want: 3},
+		"one is down":   {alive: 2, down: 1, usual: 1, most: 9, want: 3},
+		"two brokers":   {alive: 2, usual: 1, most: 9, want: 2},
+		"one broker":    {alive: 1, usual: 1, most: 9, want: 1},
+		"one of three has started": {
+			alive: 1,
+			usual: 3,
+			most:  9,
+			want:  1,
+			says:  "only 1 replica, although the brokers' default.replication.factor",
+		},
 		"two of three have started": {alive: 2, usual: 3, most: 9, want: 2, says: "only 2 replicas, although"},
-		"groups need three": {alive: 1, usual: 1, most: 9, settings: map[string]string{"offsets.topic.replication.factor": "3"}, want: 1,
-			says: "offsets.topic.replication.factor asks for more"},
-		"two must be in sync": {alive: 1, usual: 1, most: 9, settings: map[string]string{"min.insync.replicas": "2"}, want: 1,
-			says: "min.insync.replicas asks for more"},
-		"groups need two":    {alive: 2, usual: 1, most: 9, settings: map[string]string{"offsets.topic.replication.factor": "2"}, want: 2},
+		"groups need three": {
+			alive:    1,
+			usual:    1,
+			most:     9,
+			settings: map[string]string{"offsets.topic.replication.factor": "3"},
+			want:     1,
+			says:     "offsets.topic.replication.factor asks for more",
+		},
+		"two must be in sync": {
+			alive:    1,
+			usual:    1,
+			most:     9,
+			settings: map[string]string{"min.insync.replicas": "2"},
+			want:     1,
+			says:     "min.insync.replicas asks for more",
+		},
+		"groups need two": {
+			alive:    2,
+			usual:    1,
+			most:     9,
+			settings: map[string]string{"offsets.topic.replication.factor": "2"},
+			want:     2,
+		},
 		"higher default":     {alive: 5, usual: 4, most: 9, want: 4},
 		"user wants one":     {alive: 3, usual: 2, most: 9, set: 1, want: 1},
 		"user wants default": {alive: 3, usual: 2, most: 9, set: BrokersDefault, want: 2},
 		"user is refused":    {alive: 3, usual: 1, most: 2, set: 3},
 		"we are refused":     {alive: 3, usual: 1, most: 2, want: 2, says: "without 3 replicas"},
-		"setting is refused": {alive: 3, usual: 1, most: 9, refusesConfigs: true, want: 3, says: "without segment.ms=1"},
+		"setting is refused": {
+			alive:          3,
+			usual:          1,
+			most:           9,
+			refusesConfigs: true,
+			want:           3,
+			says:           "without segment.ms=1",
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			cluster := testkit.Broker(t, kfake.NumBrokers(int(c.alive)), kfake.BrokerConfigs(c.settings))
@@ -65,6 +96,7 @@ func TestReplicasOfNewTopics(t *testing.T) {
 				if made.ReplicationFactor == BrokersDefault {
 					made.ReplicationFactor = c.usual
 				}
+
 				switch {
 				case made.ReplicationFactor > c.alive+c.down:
 					made.ErrorCode = kerr.InvalidReplicationFactor.Code
@@ -73,9 +105,20 @@ func TestReplicasOfNewTopics(t *testing.T) {
 				default:
 					got.Store(int32(made.ReplicationFactor))
 				}
-				return &kmsg.CreateTopicsResponse{Version: q.GetVersion(), Topics: []kmsg.CreateTopicsResponseTopic{made}}, nil, true
+
+				return &kmsg.CreateTopicsResponse{
+					Version: q.GetVersion(),
+					Topics:  []kmsg.CreateTopicsResponseTopic{made},
+				}, nil, true
 			})
-			topic := NewTopic{Name: "audit", Partitions: 1, Replicas: c.set, Configs: []map[string]*string{{"segment.ms": new("1")}, nil}}
+
+			topic := NewTopic{
+				Name:       "audit",
+				Partitions: 1,
+				Replicas:   c.set,
+				Configs:    []map[string]*string{{"segment.ms": new("1")}, nil},
+			}
+
 			made, err := topic.Create(t.Context(), clientOf(t, cluster.ListenAddrs()...), false)
 			if got.Load() != int32(c.want) || (err != nil) != (c.want == 0) {
 				t.Errorf("replicas: got %d, %v, want %d", got.Load(), err, c.want)
@@ -109,7 +152,8 @@ func TestAvailability(t *testing.T) {
 		"has 1 in sync": {Replicas: []int32{1, 2, 3}, ISR: []int32{1}},
 		"<nil>":         {Replicas: []int32{1}, ISR: []int32{1}}, // brokers ask for no more replicas than there are
 	} {
-		if err := availability([]kmsg.MetadataResponseTopicPartition{p}, 2); !strings.Contains(fmt.Sprint(err), want) {
+		if err := checkPartitionsWritable([]kmsg.MetadataResponseTopicPartition{p},
+			2); !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("got %v, want %s", err, want)
 		}
 	}

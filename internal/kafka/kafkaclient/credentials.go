@@ -9,7 +9,8 @@ import (
 )
 
 const (
-	// fetchWait is how long authentications wait for one request to a source of credentials. The next authentication makes a new one.
+	// fetchWait is how long authentications wait for one request to a source of credentials. The next authentication
+	// makes a new one.
 	fetchWait = 5 * time.Second
 	// fetchTimeout ends a request. Until then, a late response still serves later authentications.
 	fetchTimeout = time.Minute
@@ -19,25 +20,26 @@ const (
 	forever = 100 * 365 * 24 * time.Hour
 )
 
-var errNoAnswer = fmt.Errorf("no answer within %v", fetchWait)
+var errFetchTimeout = fmt.Errorf("no answer within %v", fetchWait)
 
 // credential is what a source has given. With zero times, it serves only the authentications that have waited for it.
 type credential[T any] struct {
-	value   T
-	renew   time.Time // from then on, the source is asked again
-	expires time.Time // until then, the value is used if the source fails
+	value     T
+	renewAt   time.Time // from then on, the source is asked again
+	expiresAt time.Time // until then, the value is used if the source fails
 }
 
-// credentialCache stands between authentications and a source of credentials that may hang, fail or change. The caches of the
-// libraries make all authentications wait for one request, and keep credentials that brokers refuse.
+// credentialCache stands between authentications and a source of credentials that may hang, fail or change. The caches
+// of the libraries make all authentications wait for one request, and keep credentials that brokers refuse.
 type credentialCache[T any] struct {
 	fetch func(context.Context) (credential[T], error)
 
-	mu          sync.Mutex
-	cached      credential[T]
-	unconfirmed time.Time       // the time of the first authentication since the last successful one; zero if there is none
-	pending     *fetchResult[T] // the request that authentications wait for; nil if there is none
-	running     int
+	mu     sync.Mutex
+	cached credential[T]
+	// the time of the first authentication since the last successful one; zero if there is none
+	unconfirmedSince time.Time
+	pending          *fetchResult[T] // the request that authentications wait for; nil if there is none
+	runningFetches   int
 }
 
 // fetchResult is the result of one request. value and err are valid once done is closed.
@@ -48,9 +50,9 @@ type fetchResult[T any] struct {
 	err      error
 }
 
-// get returns the credentials for an authentication, within fetchWait.
-func (c *credentialCache[T]) get(ctx context.Context) (value T, err error) {
-	if result := c.refresh(); result != nil {
+// getOrFetch returns the credentials for an authentication, within fetchWait.
+func (c *credentialCache[T]) getOrFetch(ctx context.Context) (value T, err error) {
+	if result := c.startFetchIfStale(); result != nil {
 		select {
 		case <-result.done:
 			if result.err == nil {
@@ -58,81 +60,92 @@ func (c *credentialCache[T]) get(ctx context.Context) (value T, err error) {
 			}
 			err = result.err
 		case <-time.After(time.Until(result.deadline)):
-			err = errNoAnswer
+			err = errFetchTimeout
 		case <-ctx.Done():
 			err = ctx.Err()
 		}
 	}
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if err == nil || time.Now().Before(c.cached.expires) {
+
+	if err == nil || time.Now().Before(c.cached.expiresAt) {
 		return c.cached.value, nil
 	}
 	return value, err
 }
 
-// confirm records that a broker has accepted an authentication. The Kafka client does not report a refusal, so credentials are renewed when this is overdue.
-func (c *credentialCache[T]) confirm() {
+// markAccepted records that a broker has accepted an authentication. The Kafka client does not report a refusal, so
+// credentials are renewed when this is overdue.
+func (c *credentialCache[T]) markAccepted() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.unconfirmed = time.Time{}
+	c.unconfirmedSince = time.Time{}
 }
 
-// refresh returns the request to wait for, or nil if the cached credentials are good.
-func (c *credentialCache[T]) refresh() *fetchResult[T] {
+// startFetchIfStale returns the request to wait for, or nil if the cached credentials are good.
+func (c *credentialCache[T]) startFetchIfStale() *fetchResult[T] {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	now := time.Now()
-	if c.unconfirmed.IsZero() {
-		c.unconfirmed = now
+	if c.unconfirmedSince.IsZero() {
+		c.unconfirmedSince = now
 	}
-	if now.Before(c.cached.renew) && now.Sub(c.unconfirmed) < fetchWait {
+	if now.Before(c.cached.renewAt) && now.Sub(c.unconfirmedSince) < fetchWait {
 		return nil
 	}
-	if c.pending == nil || !now.Before(c.pending.deadline) && c.running < maxFetches {
+
+	if c.pending == nil || (!now.Before(c.pending.deadline) && c.runningFetches < maxFetches) {
 		c.pending = &fetchResult[T]{deadline: now.Add(fetchWait), done: make(chan struct{})}
-		c.running++
-		go c.run(c.pending)
+		c.runningFetches++
+		go c.fetchAndStore(c.pending)
 	}
 	return c.pending
 }
 
-func (c *credentialCache[T]) run(result *fetchResult[T]) {
+func (c *credentialCache[T]) fetchAndStore(result *fetchResult[T]) {
 	ctx, cancel := context.WithTimeout(context.Background(), fetchTimeout)
 	defer cancel()
+
 	fetched, err := c.fetch(ctx)
 
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.running--
+
+	c.runningFetches--
 	latest := c.pending == result
 	if latest {
 		c.pending = nil
 	}
-	if err == nil && (latest || fetched.expires.After(c.cached.expires)) {
+	if err == nil && (latest || fetched.expiresAt.After(c.cached.expiresAt)) {
 		c.cached = fetched
-		c.unconfirmed = time.Now()
+		c.unconfirmedSince = time.Now()
 	}
+
 	result.value = fetched.value
 	result.err = err
 	close(result.done)
 }
 
-// secretFile returns a function that reads the file of the setting NAME_file for an authentication. It reads the file once, so
-// that a mistake shows before the first connection. While the file is gone or empty, its last content serves: the
-// kubelet empties the volume of an optional Secret that is being replaced. Whether that is still valid, the broker decides.
-func secretFile(name, path string) (func(context.Context) (string, error), error) {
+// newSecretFileReader returns a function that reads the file of the setting NAME_file for an authentication. It reads
+// the file once, so that a mistake shows before the first connection. While the file is gone or empty, its last content
+// serves: the kubelet empties the volume of an optional Secret that is being replaced. Whether that is still valid, the
+// broker decides.
+func newSecretFileReader(name, path string) (func(context.Context) (string, error), error) {
 	cache := &credentialCache[string]{fetch: func(context.Context) (credential[string], error) {
 		secret, err := readSecret(name, path)
-		return credential[string]{value: secret, expires: time.Now().Add(forever)}, err
+		return credential[string]{value: secret, expiresAt: time.Now().Add(forever)}, err
 	}}
+
 	read := func(ctx context.Context) (string, error) {
-		secret, err := cache.get(ctx)
-		if errors.Is(err, errNoAnswer) {
-			err = unreadableSecret(name, err)
+		secret, err := cache.getOrFetch(ctx)
+		if errors.Is(err, errFetchTimeout) {
+			err = unreadableSecretError(name, err)
 		}
 		return secret, err
 	}
+
 	_, err := read(context.Background())
 	return read, err
 }

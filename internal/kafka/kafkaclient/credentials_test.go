@@ -28,8 +28,14 @@ func TestCredentialCache(t *testing.T) {
 			case 6:
 				time.Sleep(2 * fetchWait)
 			}
-			return credential[int32]{value: n, renew: time.Now().Add(time.Hour), expires: time.Now().Add(2 * time.Hour)}, nil
+
+			return credential[int32]{
+				value:     n,
+				renewAt:   time.Now().Add(time.Hour),
+				expiresAt: time.Now().Add(2 * time.Hour),
+			}, nil
 		}}
+
 		for _, step := range []struct {
 			name    string
 			after   time.Duration
@@ -47,12 +53,12 @@ func TestCredentialCache(t *testing.T) {
 			{name: "its late answer counts", after: fetchWait + time.Second, want: 6},
 		} {
 			time.Sleep(step.after)
-			got, err := cache.get(t.Context())
+			got, err := cache.getOrFetch(t.Context())
 			if got != step.want || (err != nil) != (step.want == 0) {
 				t.Fatalf("%s: got the credential %d, %v, want %d", step.name, got, err, step.want)
 			}
 			if err == nil && !step.refused {
-				cache.confirm()
+				cache.markAccepted()
 			}
 		}
 	})
@@ -66,6 +72,7 @@ func TestLoginOutlivesItsFile(t *testing.T) {
 		fmt.Fprintf(w, `{"access_token": %q}`, secret)
 	}))
 	defer endpoint.Close()
+
 	path := filepath.Join(t.TempDir(), "secret")
 	for _, login := range []SASL{
 		{Mechanism: "PLAIN", Username: "u", PasswordFile: path},
@@ -73,16 +80,18 @@ func TestLoginOutlivesItsFile(t *testing.T) {
 		{Mechanism: oauthBearer, TokenURL: endpoint.URL, ClientID: "u", ClientSecretFile: path},
 	} {
 		os.WriteFile(path, []byte("first"), 0o600)
-		mechanism, err := login.mechanism()
+		mechanism, err := login.newMechanism()
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		expect := func(secret string) {
 			_, sent, err := mechanism.Authenticate(t.Context(), "broker")
 			if !strings.Contains(string(sent), secret) {
 				t.Errorf("Authenticate with %+v: got %q, %v, want %s", login, sent, err, secret)
 			}
 		}
+
 		os.Remove(path)
 		expect("first")
 		os.WriteFile(path, []byte("second"), 0o600)

@@ -12,25 +12,25 @@ import (
 
 // Metadata asks for the brokers, and for the named topics with their permitted operations. It uses no cache.
 func Metadata(ctx context.Context, r kmsg.Requestor, topics ...string) (*kmsg.MetadataResponse, error) {
-	q := kmsg.NewPtrMetadataRequest()
-	q.IncludeTopicAuthorizedOperations = true
-	q.Topics = []kmsg.MetadataRequestTopic{} // nil would ask for all topics
+	req := kmsg.NewPtrMetadataRequest()
+	req.IncludeTopicAuthorizedOperations = true
+	req.Topics = []kmsg.MetadataRequestTopic{} // nil would ask for all topics
 	for _, name := range topics {
-		q.Topics = append(q.Topics, kmsg.MetadataRequestTopic{Topic: &name})
+		req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{Topic: &name})
 	}
-	return q.RequestWith(ctx, r)
+	return req.RequestWith(ctx, r)
 }
 
 // Topic returns the metadata of one topic, or its error.
 func Topic(ctx context.Context, r kmsg.Requestor, name string) (*kmsg.MetadataResponseTopic, error) {
-	answer, err := Metadata(ctx, r, name)
+	resp, err := Metadata(ctx, r, name)
 	if err != nil {
 		return nil, err
 	}
-	if len(answer.Topics) != 1 {
+	if len(resp.Topics) != 1 {
 		return nil, errors.New("the broker does not say anything about it")
 	}
-	return &answer.Topics[0], kerr.ErrorForCode(answer.Topics[0].ErrorCode)
+	return &resp.Topics[0], kerr.ErrorForCode(resp.Topics[0].ErrorCode)
 }
 
 // Permits reports whether an operation on a topic is permitted. It returns true if the broker does not say.
@@ -39,21 +39,28 @@ func Permits(t *kmsg.MetadataResponseTopic, op kmsg.ACLOperation) bool {
 }
 
 // Configs reads the named settings of one resource, or all of them.
-func Configs(ctx context.Context, r kmsg.Requestor, kind kmsg.ConfigResourceType, name string, keys ...string) (map[string]string, error) {
-	q := kmsg.NewPtrDescribeConfigsRequest()
-	q.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: kind, ResourceName: name, ConfigNames: keys}}
-	answer, err := q.RequestWith(ctx, r)
+func Configs(
+	ctx context.Context,
+	r kmsg.Requestor,
+	kind kmsg.ConfigResourceType,
+	name string,
+	keys ...string,
+) (map[string]string, error) {
+	req := kmsg.NewPtrDescribeConfigsRequest()
+	req.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: kind, ResourceName: name, ConfigNames: keys}}
+	resp, err := req.RequestWith(ctx, r)
 	if err != nil {
 		return nil, fmt.Errorf("settings: %w", err)
 	}
-	if len(answer.Resources) != 1 {
+	if len(resp.Resources) != 1 {
 		return nil, errors.New("settings: none in the answer")
 	}
-	if err := kerr.ErrorForCode(answer.Resources[0].ErrorCode); err != nil {
+	if err := kerr.ErrorForCode(resp.Resources[0].ErrorCode); err != nil {
 		return nil, fmt.Errorf("settings: %w", err)
 	}
-	values := make(map[string]string, len(answer.Resources[0].Configs))
-	for _, c := range answer.Resources[0].Configs {
+
+	values := make(map[string]string, len(resp.Resources[0].Configs))
+	for _, c := range resp.Resources[0].Configs {
 		if c.Value != nil {
 			values[c.Name] = *c.Value
 		}

@@ -30,11 +30,12 @@ func (e *SecurityError) Error() string {
 
 const (
 	probeTimeout = 2 * time.Second
-	// diagnosisLasts keeps a client that retries from probing the broker each time.
-	diagnosisLasts = 30 * time.Second
+	// diagnosisTTL keeps a client that retries from probing the broker each time.
+	diagnosisTTL = 30 * time.Second
 )
 
-// diagnoser finds out why a listener refuses a client. A broker only closes the connection, so that takes a probe, which sends no secret.
+// diagnoser finds out why a listener refuses a client. A broker only closes the connection, so that takes a probe,
+// which sends no secret.
 type diagnoser struct {
 	cluster Cluster
 	usesTLS bool
@@ -49,20 +50,23 @@ type diagnosis struct {
 	found *SecurityError // nil: the probe has shown nothing
 }
 
-// explain returns a *SecurityError for the failed first request to an address, or the same error if there is no evidence.
-// During a lasting failure, an earlier diagnosis serves for longer.
-func (d *diagnoser) explain(ctx context.Context, address string, err error, lasting bool) error {
-	if found := d.fromError(address, err); found != nil {
+// explainConnectError returns a *SecurityError for the failed first request to an address, or the same error if there
+// is no evidence. During a lasting failure, an earlier diagnosis serves for longer.
+func (d *diagnoser) explainConnectError(ctx context.Context, address string, err error, lasting bool) error {
+	if found := d.diagnoseFromError(address, err); found != nil {
 		return found
 	}
-	if _, responded := errors.AsType[*kerr.Error](err); responded || errors.Is(err, ErrToken) || failover.IsSilence(err) {
+	if _, responded := errors.AsType[*kerr.Error](err); responded || errors.Is(err, ErrToken) ||
+		failover.IsNoResponse(err) {
 		return err
 	}
+
 	d.mu.Lock()
 	last := d.probed[address]
 	d.mu.Unlock()
-	if age := time.Since(last.at); age > 10*diagnosisLasts || age > diagnosisLasts && !lasting {
-		last = diagnosis{at: time.Now(), found: d.probe(ctx, address)}
+
+	if age := time.Since(last.at); age > 10*diagnosisTTL || (age > diagnosisTTL && !lasting) {
+		last = diagnosis{at: time.Now(), found: d.probeListenerSecurity(ctx, address)}
 		d.mu.Lock()
 		d.probed[address] = last
 		d.mu.Unlock()
@@ -73,37 +77,60 @@ func (d *diagnoser) explain(ctx context.Context, address string, err error, last
 	return last.found
 }
 
-// fromError recognises the errors that need no probe. It returns nil for others.
-func (d *diagnoser) fromError(address string, err error) *SecurityError {
+// diagnoseFromError recognises the errors that need no probe. It returns nil for others.
+func (d *diagnoser) diagnoseFromError(address string, err error) *SecurityError {
 	_, unverified := errors.AsType[*tls.CertificateVerificationError](err)
 	hasCertificate := d.cluster.TLS != nil && d.cluster.TLS.Cert != ""
 	switch {
 	case unverified:
-		return &SecurityError{Address: address, Problem: "cannot be verified: " + certs.Explain(err), Hint: d.hint("the brokers' trust store", "tls.ca or tls.server_name")}
-	case isAlert(err) && strings.Contains(err.Error(), "certificate") && !hasCertificate:
-		return &SecurityError{Address: address, Problem: "requires a TLS client certificate", Hint: d.hint("a key store", "tls.cert and tls.key")}
+		return &SecurityError{
+			Address: address,
+			Problem: "cannot be verified: " + certs.Explain(err),
+			Hint:    d.formatSettingHint("the brokers' trust store", "tls.ca or tls.server_name"),
+		}
+	case isTLSAlert(err) && strings.Contains(err.Error(), "certificate") && !hasCertificate:
+		return &SecurityError{
+			Address: address,
+			Problem: "requires a TLS client certificate",
+			Hint:    d.formatSettingHint("a key store", "tls.cert and tls.key"),
+		}
 	case errors.Is(err, kerr.IllegalSaslState):
-		return &SecurityError{Address: address, Problem: "does not use SASL", Hint: "use the address of a SASL listener, or remove the SASL settings"}
-	}
-	return nil
-}
-
-func (d *diagnoser) probe(ctx context.Context, address string) *SecurityError {
-	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
-	defer cancel()
-	if d.cluster.SASL == nil {
-		if mechanisms, err := d.mechanisms(ctx, address); err == nil {
-			return &SecurityError{Address: address, NeedsSASL: true, Hint: d.hint("SASL credentials", "sasl"),
-				Problem: fmt.Sprintf("requires SASL authentication with one of %.40q", mechanisms)}
+		return &SecurityError{
+			Address: address,
+			Problem: "does not use SASL",
+			Hint:    "use the address of a SASL listener, or remove the SASL settings",
 		}
 	}
+
+	return nil
+}
+
+func (d *diagnoser) probeListenerSecurity(ctx context.Context, address string) *SecurityError {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+
+	if d.cluster.SASL == nil {
+		if mechanisms, err := d.querySASLMechanisms(ctx, address); err == nil {
+			return &SecurityError{
+				Address:   address,
+				NeedsSASL: true,
+				Hint:      d.formatSettingHint("SASL credentials", "sasl"),
+				Problem:   fmt.Sprintf("requires SASL authentication with one of %.40q", mechanisms),
+			}
+		}
+	}
+
 	if !d.usesTLS && SpeaksTLS(ctx, address) {
-		return &SecurityError{Address: address, Problem: "requires TLS", Hint: d.hint("security.protocol=SSL or SASL_SSL", "tls")}
+		return &SecurityError{
+			Address: address,
+			Problem: "requires TLS",
+			Hint:    d.formatSettingHint("security.protocol=SSL or SASL_SSL", "tls"),
+		}
 	}
 	return nil
 }
 
-func (d *diagnoser) mechanisms(ctx context.Context, address string) ([]string, error) {
+func (d *diagnoser) querySASLMechanisms(ctx context.Context, address string) ([]string, error) {
 	conn, err := d.connect(ctx, address)
 	if err != nil {
 		return nil, err
@@ -114,16 +141,18 @@ func (d *diagnoser) mechanisms(ctx context.Context, address string) ([]string, e
 	return Mechanisms(conn, "ackproxy-probe")
 }
 
-// hint says how to supply a setting: in a properties file, or under some YAML keys.
-func (d *diagnoser) hint(inFile, keys string) string {
+// formatSettingHint says how to supply a setting: in a properties file, or under some YAML keys.
+func (d *diagnoser) formatSettingHint(inFile, keys string) string {
 	if other := d.cluster.defaultsBelongTo; other != "" {
-		return "kafka_client applies only to " + other + ": if this is the same cluster, use that address or --bootstrap-server; " +
+		return "kafka_client applies only to " + other +
+			": if this is the same cluster, use that address or --bootstrap-server; " +
 			"otherwise give --command-config FILE for it, or set " + keys + " beside its bootstrap"
 	}
-	return "give --command-config FILE with " + inFile + ", or set " + keys + " in kafka_client or in the cluster's own settings"
+	return "give --command-config FILE with " + inFile + ", or set " + keys +
+		" in kafka_client or in the cluster's own settings"
 }
 
-func isAlert(err error) bool {
+func isTLSAlert(err error) bool {
 	alert, ok := errors.AsType[*net.OpError](err)
 	return ok && alert.Op == "remote error"
 }

@@ -5,7 +5,8 @@ import "testing"
 func TestAddressOfTheUpstreamHasItsTLS(t *testing.T) {
 	t.Parallel()
 	up := &Upstream{Bootstrap: []string{"kafka:9092"}, TLS: &TLS{CA: "ca", Cert: "c", Key: "k", ServerName: "n"}}
-	if c := (Cluster{Bootstrap: []string{"kafka:9092"}}).Resolve(up); c.TLS == nil || *c.TLS != (TLS{CA: "ca", ServerName: "n"}) {
+	if c := (Cluster{Bootstrap: []string{"kafka:9092"}}).Resolve(up); c.TLS == nil ||
+		*c.TLS != (TLS{CA: "ca", ServerName: "n"}) {
 		t.Errorf("want the trust of the upstream without its certificate: %+v", c.TLS)
 	}
 	if c := (Cluster{Bootstrap: []string{"kafka:9094"}}).Resolve(up); c.TLS != nil {

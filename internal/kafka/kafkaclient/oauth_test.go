@@ -28,17 +28,27 @@ func TestTokenEndpoint(t *testing.T) {
 		}
 	}))
 	defer server.Close()
+
 	for path, tokens := range map[string]int32{"/hour": 1, "/no-expiry": 2, "/moved": 0, "/echo": 0} {
 		issued.Store(0)
-		s := SASL{Mechanism: oauthBearer, TokenURL: server.URL + path, ClientID: "proxy", ClientSecretFile: writeFile(t, "s3cret\r\n"), Extensions: "a=b, c=d"}
-		login, err := s.mechanism()
+		s := SASL{
+			Mechanism:        oauthBearer,
+			TokenURL:         server.URL + path,
+			ClientID:         "proxy",
+			ClientSecretFile: writeFile(t, "s3cret\r\n"),
+			Extensions:       "a=b, c=d",
+		}
+
+		login, err := s.newMechanism()
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		var message []byte
 		for range 2 {
 			_, message, err = login.Authenticate(t.Context(), "broker")
 		}
+
 		switch {
 		case issued.Load() != tokens:
 			t.Errorf("%s: %d tokens for two logins, want %d", path, issued.Load(), tokens)
@@ -68,7 +78,8 @@ func TestLoginMistakes(t *testing.T) {
 // A mechanism that ackproxy lacks is the only mistake of its login.
 func TestUnknownMechanism(t *testing.T) {
 	for _, text := range []string{`{mechanism: GSSAPI}`, `{mechanism: AWS_MSK_IAM, aws_region: eu-west-1}`} {
-		if _, m := settings.Read[SASL]([]byte(text)); len(m.All) != 1 || !strings.Contains(m.All[0].Hint, "no Kerberos") {
+		if _, m := settings.Read[SASL]([]byte(text)); len(m.All) != 1 ||
+			!strings.Contains(m.All[0].Hint, "no Kerberos") {
 			t.Errorf("%s: got %v, want one error with the hint \"no Kerberos\"", text, m.Err())
 		}
 	}

@@ -12,20 +12,24 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// RoundTrip sends one request without a client library, and returns the body of the response. The response must have the old
-// header, which has only a correlation id. Responses to ApiVersions and SaslHandshake always have it.
+// RoundTrip sends one request without a client library, and returns the body of the response. The response must have
+// the old header, which has only a correlation id. Responses to ApiVersions and SaslHandshake always have it.
 func RoundTrip(conn net.Conn, clientID string, request kmsg.Request) ([]byte, error) {
-	if _, err := conn.Write(kmsg.NewRequestFormatter(kmsg.FormatterClientID(clientID)).AppendRequest(nil, request, 1)); err != nil {
+	if _, err := conn.Write(kmsg.NewRequestFormatter(kmsg.FormatterClientID(clientID)).
+		AppendRequest(nil, request, 1)); err != nil {
 		return nil, err
 	}
+
 	var head [8]byte
 	if _, err := io.ReadFull(conn, head[:]); err != nil {
 		return nil, err
 	}
+
 	size := int64(binary.BigEndian.Uint32(head[:])) - 4
 	if id := binary.BigEndian.Uint32(head[4:]); id != 1 || size < 2 {
 		return nil, fmt.Errorf("it answers %q", head)
 	}
+
 	body, err := io.ReadAll(io.LimitReader(conn, size))
 	if err == nil && int64(len(body)) < size {
 		err = io.ErrUnexpectedEOF
@@ -33,17 +37,19 @@ func RoundTrip(conn net.Conn, clientID string, request kmsg.Request) ([]byte, er
 	return body, err
 }
 
-// Mechanisms returns the SASL mechanisms of the broker behind a new connection, or an error if it requires none. An unknown
-// mechanism in the request makes the broker list its own.
+// Mechanisms returns the SASL mechanisms of the broker behind a new connection, or an error if it requires none. An
+// unknown mechanism in the request makes the broker list its own.
 func Mechanisms(conn net.Conn, clientID string) ([]string, error) {
-	q := kmsg.NewPtrSASLHandshakeRequest()
-	q.Version = 1
-	q.Mechanism = "ACKPROXY-ASKS"
-	body, err := RoundTrip(conn, clientID, q)
+	req := kmsg.NewPtrSASLHandshakeRequest()
+	req.Version = 1
+	req.Mechanism = "ACKPROXY-ASKS"
+
+	body, err := RoundTrip(conn, clientID, req)
 	if err != nil {
 		return nil, err
 	}
-	response := q.ResponseKind().(*kmsg.SASLHandshakeResponse)
+
+	response := req.ResponseKind().(*kmsg.SASLHandshakeResponse)
 	if err := response.ReadFrom(body); err != nil {
 		return nil, err
 	}
@@ -58,7 +64,7 @@ func SpeaksTLS(ctx context.Context, address string) bool {
 	dialer := tls.Dialer{Config: &tls.Config{InsecureSkipVerify: true}} // safe, because nothing is sent
 	conn, err := dialer.DialContext(ctx, "tcp", address)
 	if err != nil {
-		return isAlert(err)
+		return isTLSAlert(err)
 	}
 	conn.Close()
 	return true

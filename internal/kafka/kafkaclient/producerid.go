@@ -10,25 +10,25 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// producerIDDenied is the refusal of a producer id. Apache Kafka gives one to whoever may write to some topic, but other
-// authorizers want a permission on the cluster.
-type producerIDDenied struct{}
+// producerIDDeniedError is the refusal of a producer id. Apache Kafka gives one to whoever may write to some topic, but
+// other authorizers want a permission on the cluster.
+type producerIDDeniedError struct{}
 
 // Error names the permission.
-func (producerIDDenied) Error() string {
+func (producerIDDeniedError) Error() string {
 	return "CLUSTER_AUTHORIZATION_FAILED: the user gets no producer id (allow Write on the topic, and IdempotentWrite on the cluster; with IAM, kafka-cluster:WriteDataIdempotently)"
 }
 
 // Summary keeps the permission in notices, which otherwise have only the name of the code.
-func (e producerIDDenied) Summary() string { return e.Error() }
+func (e producerIDDeniedError) Summary() string { return e.Error() }
 
 // Unwrap returns the code.
-func (producerIDDenied) Unwrap() error { return kerr.ClusterAuthorizationFailed }
+func (producerIDDeniedError) Unwrap() error { return kerr.ClusterAuthorizationFailed }
 
 // ExplainProduce names the missing permission if an error from producing is the refusal of a producer id.
 func ExplainProduce(err error) error {
 	if errors.Is(err, kerr.ClusterAuthorizationFailed) {
-		return producerIDDenied{}
+		return producerIDDeniedError{}
 	}
 	return err
 }
@@ -36,9 +36,9 @@ func ExplainProduce(err error) error {
 // CheckProducerID asks for a producer id, as each idempotent producer does before its first record.
 func CheckProducerID(ctx context.Context, r kmsg.Requestor) error {
 	for {
-		answer, err := kmsg.NewPtrInitProducerIDRequest().RequestWith(ctx, r)
+		resp, err := kmsg.NewPtrInitProducerIDRequest().RequestWith(ctx, r)
 		if err == nil {
-			err = kerr.ErrorForCode(answer.ErrorCode)
+			err = kerr.ErrorForCode(resp.ErrorCode)
 		}
 		if err == nil {
 			return nil

@@ -17,8 +17,8 @@ import (
 	"github.com/ackproxy/ackproxy/internal/util/backoff"
 )
 
-// WithBackoff returns a cluster for long-lived clients, which back off from addresses that keep refusing them. All clients with the
-// same Options share that state.
+// WithBackoff returns a cluster for long-lived clients, which back off from addresses that keep refusing them. All
+// clients with the same Options share that state.
 func WithBackoff(c Cluster, urgency *backoff.Urgency) Cluster {
 	c.urgency = urgency
 	return c
@@ -30,17 +30,22 @@ type BackoffError struct{ error }
 // Unwrap returns that failure.
 func (e BackoffError) Unwrap() error { return e.error }
 
-// lastingDelay is the backoff from which a failure counts as lasting. Until then, the client library's own retries apply.
-const lastingDelay = 2 * time.Second
+// persistentFailureDelay is the backoff from which a failure counts as lasting. Until then, the client library's own
+// retries apply.
+const persistentFailureDelay = 2 * time.Second
 
-// forgetFailure ends the backoff of an address that is no longer dialled, as when the client has recovered through another.
-const forgetFailure = 10 * backoff.Max
+// failureTTL ends the backoff of an address that is no longer dialled, as when the client has recovered through
+// another.
+const failureTTL = 10 * backoff.Max
 
-// reconnects limits the connections to addresses that keep refusing. It sits in the dialer, because the client library retries in goroutines of its own, whose delays nothing could cut short. A nil reconnectLimiter limits nothing.
-type reconnects struct {
+// reconnectLimiter limits the connections to addresses that keep refusing. It sits in the dialer, because the client
+// library retries in goroutines of its own, whose delays nothing could cut short. A nil reconnectLimiter limits
+// nothing.
+type reconnectLimiter struct {
 	monitor *failover.Monitor // for WithAttemptTimeout
 	urgency *backoff.Urgency
-	// authentication is shared by all addresses that have refused the credentials, so a large cluster gets no more attempts.
+	// authentication is shared by all addresses that have refused the credentials, so a large cluster gets no more
+	// attempts.
 	authentication backoff.Backoff
 
 	mu      sync.Mutex
@@ -53,99 +58,111 @@ type failure struct {
 	retry *backoff.Backoff
 }
 
-func newReconnects(urgency *backoff.Urgency) *reconnects {
-	return &reconnects{urgency: urgency, authentication: backoff.Backoff{Urgency: urgency}, failing: map[string]failure{}}
+func newReconnectLimiter(urgency *backoff.Urgency) *reconnectLimiter {
+	return &reconnectLimiter{
+		urgency:        urgency,
+		authentication: backoff.Backoff{Urgency: urgency},
+		failing:        map[string]failure{},
+	}
 }
 
-// lasting returns the failure of an address, if it has lasted. During a shutdown none counts.
-func (r *reconnects) lasting(address string) (failure, bool) {
-	if r == nil || r.urgency.Hurried() {
+// persistentFailure returns the failure of an address, if it has lasted. During a shutdown none counts.
+func (r *reconnectLimiter) persistentFailure(address string) (failure, bool) {
+	if r == nil || r.urgency.SkipsBackoff() {
 		return failure{}, false
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	f, fails := r.failing[address]
-	if fails && time.Since(f.at) > forgetFailure {
+	if fails && time.Since(f.at) > failureTTL {
 		delete(r.failing, address)
 		return failure{}, false
 	}
-	return f, fails && f.retry.Delay() >= lastingDelay
+	return f, fails && f.retry.Delay() >= persistentFailureDelay
 }
 
-// check returns a BackoffError unless an address may be dialled now.
-func (r *reconnects) check(address string) error {
-	if f, lasts := r.lasting(address); lasts && !f.retry.Due() {
+// checkDialAllowed returns a BackoffError unless an address may be dialled now.
+func (r *reconnectLimiter) checkDialAllowed(address string) error {
+	if f, lasts := r.persistentFailure(address); lasts && !f.retry.Due() {
 		return BackoffError{f.err}
 	}
 	return nil
 }
 
 // OnBrokerConnect implements kgo.HookBrokerConnect. The error also covers authentication.
-func (r *reconnects) OnBrokerConnect(broker kgo.BrokerMetadata, _ time.Duration, _ net.Conn, err error) {
+func (r *reconnectLimiter) OnBrokerConnect(broker kgo.BrokerMetadata, _ time.Duration, _ net.Conn, err error) {
 	if err == nil {
-		r.succeed(broker, true)
+		r.recordSuccess(broker, true)
 		return
 	}
+
 	_, skipped := errors.AsType[BackoffError](err)
 	wasCancelled := errors.Is(err, context.Canceled) || errors.Is(err, kgo.ErrClientClosed)
-	if skipped || wasCancelled || failover.IsSilence(err) {
+	if skipped || wasCancelled || failover.IsNoResponse(err) {
 		return
 	}
+
 	// The closed port of a restarting broker burdens nobody, and that broker may be a leader again at any moment.
 	dial, isNetwork := errors.AsType[*net.OpError](err)
-	if isNetwork && dial.Op == "dial" && addressOf(broker) != anyBroker {
+	if isNetwork && dial.Op == "dial" && brokerHostPort(broker) != anyBroker {
 		return
 	}
-	r.fail(broker, err)
+	r.recordFailure(broker, err)
 }
 
-// OnBrokerE2E implements kgo.HookBrokerE2E. A service mesh can complete the handshake itself, so only a later response proves a broker.
-func (r *reconnects) OnBrokerE2E(broker kgo.BrokerMetadata, key int16, e kgo.BrokerE2E) {
+// OnBrokerE2E implements kgo.HookBrokerE2E. A service mesh can complete the handshake itself, so only a later response
+// proves a broker.
+func (r *reconnectLimiter) OnBrokerE2E(broker kgo.BrokerMetadata, key int16, e kgo.BrokerE2E) {
 	switch api := kmsg.Key(key); {
 	case api == kmsg.ApiVersions, api == kmsg.SASLHandshake, api == kmsg.SASLAuthenticate:
 	case e.Err() == nil:
-		r.succeed(broker, false)
+		r.recordSuccess(broker, false)
 	case api == kmsg.Metadata && failover.IsHangUp(e.Err()):
-		r.fail(broker, e.Err())
+		r.recordFailure(broker, e.Err())
 	}
 }
 
-func (r *reconnects) fail(broker kgo.BrokerMetadata, err error) {
+func (r *reconnectLimiter) recordFailure(broker kgo.BrokerMetadata, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	retry := r.failing[addressOf(broker)].retry
-	if refusesCredentials(err) {
+	retry := r.failing[brokerHostPort(broker)].retry
+	if isCredentialError(err) {
 		retry = &r.authentication
 	} else if retry == nil || retry == &r.authentication {
 		retry = &backoff.Backoff{Urgency: r.urgency}
 	}
 	retry.Fail()
-	r.failing[addressOf(broker)] = failure{err, time.Now(), retry}
+	r.failing[brokerHostPort(broker)] = failure{err: err, at: time.Now(), retry: retry}
 }
 
-// succeed ends a failure of the kind that the success disproves. An old connection still works after a password has changed.
-func (r *reconnects) succeed(broker kgo.BrokerMetadata, authenticated bool) {
+// recordSuccess ends a failure of the kind that the success disproves. An old connection still works after a password
+// has changed.
+func (r *reconnectLimiter) recordSuccess(broker kgo.BrokerMetadata, authenticated bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+
 	if len(r.failing) == 0 {
 		return
 	}
-	f, fails := r.failing[addressOf(broker)]
-	if !fails || refusesCredentials(f.err) != authenticated {
+
+	f, fails := r.failing[brokerHostPort(broker)]
+	if !fails || isCredentialError(f.err) != authenticated {
 		return
 	}
-	if f.retry.Delay() >= lastingDelay { // the owner's other retries have waited for this
-		cmp.Or(r.urgency.Parent, r.urgency).Demand()
+	if f.retry.Delay() >= persistentFailureDelay { // the owner's other retries have waited for this
+		cmp.Or(r.urgency.Parent, r.urgency).RetryNow()
 	}
+
 	f.retry.Reset()
-	delete(r.failing, addressOf(broker))
+	delete(r.failing, brokerHostPort(broker))
 }
 
-func refusesCredentials(err error) bool {
+func isCredentialError(err error) bool {
 	_, misconfigured := errors.AsType[*SecurityError](err)
-	return misconfigured || errors.Is(err, kerr.SaslAuthenticationFailed) || errors.Is(err, kerr.UnsupportedSaslMechanism) || errors.Is(err, ErrToken)
+	return misconfigured || errors.Is(err, kerr.SaslAuthenticationFailed) ||
+		errors.Is(err, kerr.UnsupportedSaslMechanism) || errors.Is(err, ErrToken)
 }
 
-func addressOf(broker kgo.BrokerMetadata) string {
+func brokerHostPort(broker kgo.BrokerMetadata) string {
 	return net.JoinHostPort(broker.Host, strconv.Itoa(int(broker.Port)))
 }

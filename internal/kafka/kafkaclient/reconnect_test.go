@@ -25,31 +25,33 @@ func TestConnectionsInTheSecondMinute(t *testing.T) {
 	}{
 		"a wrong password":       {kerr.SaslAuthenticationFailed, 12, idle, 1, 3},
 		"a balancer hangs up":    {io.EOF, 1, idle, 1, 3},
-		"a record depends on it": {kerr.SaslAuthenticationFailed, 12, (*backoff.Urgency).Demand, 59, 60},
-		"a shutdown":             {io.EOF, 1, (*backoff.Urgency).Hurry, 600, 600},
+		"a record depends on it": {kerr.SaslAuthenticationFailed, 12, (*backoff.Urgency).RetryNow, 59, 60},
+		"a shutdown":             {io.EOF, 1, (*backoff.Urgency).SkipBackoff, 600, 600},
 		"a broker restarts":      {&net.OpError{Op: "dial", Err: syscall.ECONNREFUSED}, 1, idle, 600, 600},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			r := newReconnects(new(backoff.Urgency))
+			r := newReconnectLimiter(new(backoff.Urgency))
 			dialForAMinute := func(urge func(*backoff.Urgency)) (connections int) {
 				for i := range 600 {
 					time.Sleep(100 * time.Millisecond)
 					urge(r.urgency)
 					broker := kgo.BrokerMetadata{Host: "broker", Port: int32(i % c.brokers)}
-					err := r.check(addressOf(broker))
+					err := r.checkDialAllowed(brokerHostPort(broker))
 					if err == nil {
 						connections++
 						err = c.err
 					}
 					r.OnBrokerConnect(broker, 0, nil, err)
 				}
+
 				return connections
 			}
+
 			dialForAMinute(idle)
 			if n := dialForAMinute(c.urge); n < c.least || n > c.most {
 				t.Errorf("%s: %d connections, want %d to %d", name, n, c.least, c.most)
 			}
-			if err := r.check("new-leader:1"); err != nil {
+			if err := r.checkDialAllowed("new-leader:1"); err != nil {
 				t.Errorf("%s: a broker that has not failed: %v, want it dialled at once", name, err)
 			}
 		})

@@ -30,13 +30,15 @@ func RereadStore(origin certs.Origin, name string) (path string, secrets certs.S
 	otherSettings := clientprops.Overrides{SASL: true, ServerName: true, CA: name != "ca", Certificate: name == "ca"}
 	file, mistakes, _ := clientprops.Parse(origin.Path, data, otherSettings)
 	if len(mistakes) > 0 {
-		return "", secrets, fmt.Errorf("%s:%d: %s: %s", origin.Path, mistakes[0].Line, mistakes[0].Key, mistakes[0].Problem)
+		return "", secrets,
+			fmt.Errorf("%s:%d: %s: %s", origin.Path, mistakes[0].Line, mistakes[0].Key, mistakes[0].Problem)
 	}
 
 	isSameCluster := strings.Join(file.Bootstrap, ",") == origin.Bootstrap ||
 		SharesAddress(file.Bootstrap, strings.Split(origin.Bootstrap, ","))
 	if !isSameCluster || file.TLS == nil {
-		return "", secrets, fmt.Errorf("%s is incomplete, or now has other brokers or another protocol, which needs a restart", origin.Path)
+		return "", secrets, fmt.Errorf(
+			"%s is incomplete, or now has other brokers or another protocol, which needs a restart", origin.Path)
 	}
 
 	store := map[string]clientprops.Store{"ca": file.TLS.CA, "cert": file.TLS.Cert, "key": file.TLS.Key}[name]

@@ -61,8 +61,8 @@ func TestAdvertisedAddressOfAnotherCluster(t *testing.T) {
 		usable          bool
 	}{{"production", ours[1], true}, {"production", other, false}, {"replaced", ours[1], true}} {
 		r := newResolver(nil, ours[:1], nil, transport{}, &diagnoser{connect: dialTCP, probed: map[string]diagnosis{}})
-		r.latest.Store(&listing{cluster: failover.Cluster{ID: c.before, Brokers: []string{c.address}}})
-		conn, err := r.dial(t.Context(), "tcp", c.address)
+		r.latest.Store(&brokerList{cluster: failover.Cluster{ID: c.before, Brokers: []string{c.address}}})
+		conn, err := r.resolveAndDial(t.Context(), "tcp", c.address)
 		if err == nil {
 			conn.Close()
 		}

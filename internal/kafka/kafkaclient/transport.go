@@ -16,8 +16,8 @@ type transport struct {
 	tls *tlsConfigs // nil for plaintext
 }
 
-// key is the transport's failover.Config.Transport.
-func (t transport) key() string {
+// probeSharingKey is the transport's failover.Config.Transport.
+func (t transport) probeSharingKey() string {
 	if t.tls == nil {
 		return certs.TransportKey(nil)
 	}
@@ -37,7 +37,7 @@ func (t transport) dialProbe(ctx context.Context, address string) (net.Conn, err
 	return t.wrapTLS(socket, address), nil
 }
 
-func (t transport) connector(address string) failover.Connector {
+func (t transport) newConnector(address string) failover.Connector {
 	connector := failover.Connector{Dial: dialTCP}
 	if t.tls != nil {
 		connector.Handshake = func(ctx context.Context, socket net.Conn) (net.Conn, error) {

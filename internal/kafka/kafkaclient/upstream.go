@@ -26,26 +26,29 @@ func (c Cluster) Resolve(up *Upstream) Cluster {
 	if up == nil {
 		return c
 	}
+
 	borrowsTLS := len(c.Bootstrap) == 0 && c.TLS == nil
 	if len(c.Bootstrap) == 0 {
 		c.Bootstrap = up.Bootstrap
 	}
+
 	seeds, _, _ := c.Seeds() // Options reports the error
 	defaults := up.defaultsFor(seeds)
 	if defaults != nil {
-		c = c.inherit(defaults)
+		c = c.withDefaults(defaults)
 	} else if len(up.defaults) > 0 {
 		c.defaultsBelongTo = strings.Join(up.defaults[0].Bootstrap, ",")
 	}
 	if borrowsTLS {
-		c.TLS = c.TLS.or(up.TLS)
+		c.TLS = c.TLS.withFallback(up.TLS)
 	}
-	if !up.has(seeds) {
+	if !up.hasAnyAddress(seeds) {
 		return c
 	}
+
 	c.upstream = up
 	if c.TLS == nil { // if the upstream uses TLS, that address does not speak plain text
-		c.TLS = up.TLS.trustOnly()
+		c.TLS = up.TLS.withoutClientCert()
 	}
 	if c.TLS != nil && c.TLS.ServerName == "" && up.TLS != nil {
 		c.TLS = new(*c.TLS)
@@ -54,8 +57,8 @@ func (c Cluster) Resolve(up *Upstream) Cluster {
 	return c
 }
 
-// has reports whether one of some addresses is a configured address of the upstream.
-func (u *Upstream) has(addresses []string) bool {
+// hasAnyAddress reports whether one of some addresses is a configured address of the upstream.
+func (u *Upstream) hasAnyAddress(addresses []string) bool {
 	return SharesAddress(u.Bootstrap, addresses) || SharesAddress(slices.Collect(maps.Values(u.Nodes)), addresses)
 }
 

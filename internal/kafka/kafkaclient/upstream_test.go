@@ -20,8 +20,8 @@ import (
 // misadvertised is a listener that names a loopback address where nothing listens.
 type misadvertised struct{ net.Listener }
 
-func (l misadvertised) Addr() net.Addr {
-	return &net.TCPAddr{IP: net.IPv6loopback, Port: l.Listener.Addr().(*net.TCPAddr).Port}
+func (m misadvertised) Addr() net.Addr {
+	return &net.TCPAddr{IP: net.IPv6loopback, Port: m.Listener.Addr().(*net.TCPAddr).Port}
 }
 
 func writeFile(t *testing.T, text string) string {
@@ -41,14 +41,17 @@ func TestUpstreamNodes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	up := &Upstream{Nodes: map[int32]string{}, TLS: &TLS{CA: writeFile(t, string(ca.Cert)), ServerName: "kafka.test"}}
-	k := testkit.Broker(t, kfake.NumBrokers(3), kfake.SeedTopics(3, "t"), kfake.ListenFn(func(network, address string) (net.Listener, error) {
-		l, err := tls.Listen(network, address, &tls.Config{Certificates: []tls.Certificate{pair}})
-		if err == nil {
-			up.Nodes[int32(len(up.Nodes))] = l.Addr().String()
-		}
-		return misadvertised{l}, err
-	}))
+	k := testkit.Broker(t, kfake.NumBrokers(3), kfake.SeedTopics(3, "t"),
+		kfake.ListenFn(func(network, address string) (net.Listener, error) {
+			l, err := tls.Listen(network, address, &tls.Config{Certificates: []tls.Certificate{pair}})
+			if err == nil {
+				up.Nodes[int32(len(up.Nodes))] = l.Addr().String()
+			}
+			return misadvertised{l}, err
+		}))
+
 	up.Bootstrap = []string{up.Nodes[0]}
 	for _, c := range []Cluster{{}, {Bootstrap: []string{"SSL://" + up.Nodes[0] + ","}, TLS: &TLS{CA: up.TLS.CA}}} {
 		c = c.Resolve(up)
@@ -56,13 +59,16 @@ func TestUpstreamNodes(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		client, err := kgo.NewClient(append(opts, kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer client.Close()
+
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
+
 		for node := range int32(3) {
 			if err := k.MoveTopicPartition("t", node, node); err != nil {
 				t.Fatal(err)
@@ -75,11 +81,18 @@ func TestUpstreamNodes(t *testing.T) {
 }
 
 func TestResolve(t *testing.T) {
-	up := &Upstream{Bootstrap: []string{"a:1", "b:1"}, Nodes: map[int32]string{1: "x:1"}, HostPattern: "k-{id}:2", TLS: &TLS{Cert: "c", Key: "k", ServerName: "n"}}
+	up := &Upstream{
+		Bootstrap:   []string{"a:1", "b:1"},
+		Nodes:       map[int32]string{1: "x:1"},
+		HostPattern: "k-{id}:2",
+		TLS:         &TLS{Cert: "c", Key: "k", ServerName: "n"},
+	}
+
 	if c := (Cluster{Bootstrap: []string{"other:1"}, TLS: &TLS{}}).Resolve(up); c.upstream != nil || *c.TLS != (TLS{}) {
 		t.Errorf("another cluster takes settings of the upstream: %+v", c)
 	}
-	if c := (Cluster{Bootstrap: []string{"B:1"}, TLS: &TLS{}}).Resolve(up); c.upstream == nil || *c.TLS != (TLS{ServerName: "n"}) {
+	if c := (Cluster{Bootstrap: []string{"B:1"}, TLS: &TLS{}}).Resolve(up); c.upstream == nil ||
+		*c.TLS != (TLS{ServerName: "n"}) {
 		t.Errorf("the same cluster: got %+v with TLS %+v, want the upstream and only its server name", c, c.TLS)
 	}
 	if got := fmt.Sprint(up.Address(1, "y:1"), " ", up.Address(2, "y:1")); got != "x:1 k-2:2" {

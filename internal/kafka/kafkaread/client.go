@@ -1,7 +1,7 @@
 // Package kafkaread reads ranges of Kafka partitions for commands. Start with Client and Cursor.
 //
-// A reader must work on a cluster as it is: with quotas, slow links, moving leaders, and records and topics that vanish.
-// So nothing here limits how long a read takes. Time-outs count from the last progress.
+// A reader must work on a cluster as it is: with quotas, slow links, moving leaders, and records and topics that
+// vanish. So nothing here limits how long a read takes. Time-outs count from the last progress.
 package kafkaread
 
 import (
@@ -33,24 +33,26 @@ const (
 type Client struct {
 	*kgo.Client
 
-	options []kgo.Opt
-	timeout time.Duration
-	quota   *throttleHook
-	reached atomic.Bool // a request has succeeded, so the addresses and the credentials are right
+	options      []kgo.Opt
+	timeout      time.Duration
+	quota        *throttleHook
+	hasConnected atomic.Bool // a request has succeeded, so the addresses and the credentials are right
 
 	fetchBytes atomic.Int32 // the fewest bytes that a cursor has decompressed to unpackBytes
 }
 
-// NewClient returns a client. It does not connect yet. connection has the addresses, TLS and credentials, and more has the options for this client alone. The caller must call Close.
+// NewClient returns a client. It does not connect yet. connection has the addresses, TLS and credentials, and more has
+// the options for this client alone. The caller must call Close.
 func NewClient(connection []kgo.Opt, more ...kgo.Opt) (*Client, error) {
 	return newClient(Timeout, connection, more...)
 }
 
 func newClient(timeout time.Duration, connection []kgo.Opt, more ...kgo.Opt) (*Client, error) {
-	dial, err := dialerOf(connection)
+	dial, err := dialerFromOptions(connection)
 	if err != nil {
 		return nil, err
 	}
+
 	c := &Client{timeout: timeout, quota: new(throttleHook)}
 	c.fetchBytes.Store(math.MaxInt32)
 	c.options = slices.Concat(connection, []kgo.Opt{
@@ -58,8 +60,9 @@ func newClient(timeout time.Duration, connection []kgo.Opt, more ...kgo.Opt) (*C
 		kgo.Dialer(withIdleTimeout(dial)),
 		kgo.RequestTimeoutOverhead(timeout),
 		kgo.WithHooks(c.quota),
-		kgo.MaxDecompressBatchBytes(largestUnpacked()),
+		kgo.MaxDecompressBatchBytes(maxDecompressedBytes()),
 	})
+
 	c.Client, err = kgo.NewClient(slices.Concat(c.options, more)...)
 	if err != nil {
 		return nil, err
@@ -78,13 +81,13 @@ func (c *Client) Throttled() bool {
 	return until != nil && time.Since(*until) < gap
 }
 
-// stalled reports whether a reader should give up, if it made its last progress at this time.
-func (c *Client) stalled(progress time.Time) bool {
+// hasStalledSince reports whether a reader should give up, if it made its last progress at this time.
+func (c *Client) hasStalledSince(lastProgress time.Time) bool {
 	until := c.quota.until.Load()
-	if until != nil && until.After(progress) {
-		return time.Since(*until) > c.timeout || time.Since(progress) > QuotaTimeout
+	if until != nil && until.After(lastProgress) {
+		return time.Since(*until) > c.timeout || time.Since(lastProgress) > QuotaTimeout
 	}
-	return time.Since(progress) > c.timeout
+	return time.Since(lastProgress) > c.timeout
 }
 
 // Retry repeats a request until it succeeds, fails in a way that will not pass, or has failed for Timeout.
@@ -93,10 +96,10 @@ func (c *Client) Retry(ctx context.Context, request func() error) error {
 	for {
 		err := request()
 		if err == nil {
-			c.reached.Store(true)
+			c.hasConnected.Store(true)
 			return nil
 		}
-		if !c.mayPass(err) || c.stalled(began) {
+		if !c.isRetriable(err) || c.hasStalledSince(began) {
 			return err
 		}
 		if err := contexts.Sleep(ctx, retryPause); err != nil {
@@ -105,23 +108,23 @@ func (c *Client) Retry(ctx context.Context, request func() error) error {
 	}
 }
 
-// mayPass reports whether a later attempt may succeed. A network error at the first contact is more likely a wrong
+// isRetriable reports whether a later attempt may succeed. A network error at the first contact is more likely a wrong
 // address than an outage, and the user should hear of it at once.
-func (c *Client) mayPass(err error) bool {
-	if _, final := errors.AsType[finalError](err); final || errors.Is(err, kgo.ErrClientClosed) {
+func (c *Client) isRetriable(err error) bool {
+	if _, final := errors.AsType[permanentError](err); final || errors.Is(err, kgo.ErrClientClosed) {
 		return false
 	}
 	if coded, ok := errors.AsType[*kerr.Error](err); ok {
 		return coded.Retriable
 	}
-	return c.reached.Load()
+	return c.hasConnected.Load()
 }
 
-// finalError is an error after which Retry does not try again.
-type finalError struct{ error }
+// permanentError is an error after which Retry does not try again.
+type permanentError struct{ error }
 
 // Unwrap returns the cause.
-func (e finalError) Unwrap() error { return e.error }
+func (e permanentError) Unwrap() error { return e.error }
 
 // throttleHook records until when brokers have asked the reader to wait. The Kafka client does the waiting.
 type throttleHook struct{ until atomic.Pointer[time.Time] }

@@ -12,8 +12,8 @@ import (
 
 type dialFunc = func(ctx context.Context, network, address string) (net.Conn, error)
 
-// dialerOf returns the function with which a client with these options connects. Only a client can tell.
-func dialerOf(options []kgo.Opt) (dialFunc, error) {
+// dialerFromOptions returns the function with which a client with these options connects. Only a client can tell.
+func dialerFromOptions(options []kgo.Opt) (dialFunc, error) {
 	client, err := kgo.NewClient(options...)
 	if err != nil {
 		return nil, err
@@ -36,8 +36,8 @@ func withIdleTimeout(dial dialFunc) dialFunc {
 	}
 }
 
-// idleConn moves its read deadline whenever bytes arrive. The Kafka client sets one deadline for a whole response, which
-// a large batch on a slow link would never meet.
+// idleConn moves its read deadline whenever bytes arrive. The Kafka client sets one deadline for a whole response,
+// which a large batch on a slow link would never meet.
 type idleConn struct {
 	net.Conn
 

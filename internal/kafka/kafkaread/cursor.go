@@ -32,8 +32,8 @@ const (
 	minFetchBytes = 8 << 10
 )
 
-// Cursor reads a range of one partition. It sends its own Fetch requests. A consumer would read ahead, and would not say
-// that the rest of a range has no records, as after compaction or an aborted transaction.
+// Cursor reads a range of one partition. It sends its own Fetch requests. A consumer would read ahead, and would not
+// say that the rest of a range has no records, as after compaction or an aborted transaction.
 type Cursor struct {
 	// Next is the first offset that is not read yet, and End the first that is not wanted. Read lowers End if the log
 	// was truncated.
@@ -49,12 +49,12 @@ type Cursor struct {
 	Unreadable int   // counts such batches
 	Expired    int64 // counts the offsets that the broker removed before they were read
 
-	client    *Client
-	topic     *Topic
-	partition int32
-	reduced   int32       // replaces MaxBytes after a quota has refused a fetch; 0: none has
-	failing   time.Time   // since when only this partition has failed; zero: it has not
-	large     *largeBatch // may be nil
+	client          *Client
+	topic           *Topic
+	partition       int32
+	reducedMaxBytes int32       // replaces MaxBytes after a quota has refused a fetch; 0: none has
+	failingSince    time.Time   // since when only this partition has failed; zero: it has not
+	large           *largeBatch // may be nil
 }
 
 // Cursor returns a cursor for the offsets from first up to, but without, end.
@@ -64,27 +64,29 @@ func (c *Client) Cursor(topic *Topic, partition int32, first, end int64) *Cursor
 
 // Read returns the next records, without transaction markers. It returns none only at the end of the range.
 func (c *Cursor) Read(ctx context.Context) ([]*kgo.Record, error) {
-	progress := time.Now()
+	lastProgress := time.Now()
 	for c.Next < c.End {
 		before := c.Next
-		records, err := c.fetch(ctx)
+		records, err := c.fetchOnce(ctx)
 		switch {
 		case len(records) > 0:
 			return records, nil
 		case c.Next > before || c.Next >= c.End:
-			progress = time.Now()
+			lastProgress = time.Now()
 			continue
 		case errors.Is(err, ErrOpenTransaction):
-			if time.Since(progress) > c.TransactionWait {
+			if time.Since(lastProgress) > c.TransactionWait {
 				return nil, err
 			}
-		case !c.client.mayPass(err) || c.client.stalled(progress):
+		case !c.client.isRetriable(err) || c.client.hasStalledSince(lastProgress):
 			return nil, fmt.Errorf("partition %d, offset %d: %w", c.partition, c.Next, err)
 		}
+
 		if err := contexts.Sleep(ctx, retryPause); err != nil {
 			return nil, err
 		}
 	}
+
 	return nil, nil
 }
 
@@ -103,118 +105,132 @@ func (c *Cursor) Each(ctx context.Context, visit func(*kgo.Record) error) error 
 	}
 }
 
-// fetch makes one attempt. If it fails, it prepares the next.
-func (c *Cursor) fetch(ctx context.Context) ([]*kgo.Record, error) {
+// fetchOnce makes one attempt. If it fails, it prepares the next.
+func (c *Cursor) fetchOnce(ctx context.Context) ([]*kgo.Record, error) {
 	if c.topic.Offline[c.partition] != nil {
 		c.End = c.Next
 		return nil, nil
 	}
 	if c.large != nil && c.large.Has(c.Next) {
-		return c.decode(c.large.answer)
+		return c.decodeAndAdvance(c.large.resp)
 	}
+
 	c.large = nil
-	since := cmp.Or(c.failing, time.Now())
-	c.failing = time.Time{}
-	answer, err := c.request(ctx)
+	since := cmp.Or(c.failingSince, time.Now())
+	c.failingSince = time.Time{}
+
+	resp, err := c.sendFetchRequest(ctx)
 	switch {
 	case errors.Is(err, ErrQuota):
 		// A broker drops the whole response if it would exceed the quota. So a smaller one passes sooner.
-		c.reduced = max(c.fetchBytes()/2, minFetchBytes)
+		c.reducedMaxBytes = max(c.nextFetchSize()/2, minFetchBytes)
 		return nil, err
 	case errors.Is(err, kerr.OffsetOutOfRange):
-		return nil, c.fitRange(ctx)
+		return nil, c.clampRangeToLog(ctx)
 	case err != nil:
-		return nil, c.findLeader(ctx, since, err)
-	case len(answer.RecordBatches) > 0:
-		c.reduced = min(c.reduced+c.reduced/8, c.MaxBytes)
-		return c.decode(answer)
-	case c.Committed && answer.LastStableOffset <= c.Next && c.Next < answer.HighWatermark:
+		return nil, c.refreshLeaderAfterFailure(ctx, since, err)
+	case len(resp.RecordBatches) > 0:
+		c.reducedMaxBytes = min(c.reducedMaxBytes+c.reducedMaxBytes/8, c.MaxBytes)
+		return c.decodeAndAdvance(resp)
+	case c.Committed && resp.LastStableOffset <= c.Next && c.Next < resp.HighWatermark:
 		return nil, ErrOpenTransaction
 	}
-	return nil, c.fitRange(ctx)
+
+	return nil, c.clampRangeToLog(ctx)
 }
 
-// findLeader prepares the next attempt after a failure, or ends the range if the topic leaves the partition out.
-func (c *Cursor) findLeader(ctx context.Context, since time.Time, failure error) error {
-	asked := c.topic.Leaders[c.partition]
+// refreshLeaderAfterFailure prepares the next attempt after a failure, or ends the range if the topic leaves the
+// partition out.
+func (c *Cursor) refreshLeaderAfterFailure(ctx context.Context, since time.Time, failure error) error {
+	oldLeader := c.topic.Leaders[c.partition]
 	err := c.client.Refresh(ctx, c.topic)
 	if errors.Is(err, ErrTopicDeleted) {
 		return err
 	}
-	if err == nil && c.client.mayPass(failure) && c.topic.Leaders[c.partition] == asked {
-		c.failing = since
-		if c.topic.skip(c.partition, since, failure) {
+
+	if err == nil && c.client.isRetriable(failure) && c.topic.Leaders[c.partition] == oldLeader {
+		c.failingSince = since
+		if c.topic.tryMarkOffline(c.partition, since, failure) {
 			c.End = c.Next
 		}
 	}
 	return failure
 }
 
-func (c *Cursor) fetchBytes() int32 {
+func (c *Cursor) nextFetchSize() int32 {
 	switch {
 	case c.End-c.Next == 1:
 		return 1 // the broker sends one batch
-	case c.reduced > 0:
-		return min(c.reduced, c.MaxBytes)
+	case c.reducedMaxBytes > 0:
+		return min(c.reducedMaxBytes, c.MaxBytes)
 	}
 	return c.MaxBytes
 }
 
-func (c *Cursor) request(ctx context.Context) (*kmsg.FetchResponseTopicPartition, error) {
+func (c *Cursor) sendFetchRequest(ctx context.Context) (*kmsg.FetchResponseTopicPartition, error) {
 	leader := c.topic.Leaders[c.partition]
 	if leader < 0 {
 		return nil, kerr.LeaderNotAvailable
 	}
+
 	p := kmsg.NewFetchRequestTopicPartition()
 	p.Partition = c.partition
 	p.FetchOffset = c.Next
-	p.PartitionMaxBytes = c.fetchBytes()
-	q := kmsg.NewPtrFetchRequest()
-	q.MinBytes = 1
-	q.MaxBytes = p.PartitionMaxBytes
-	q.MaxWaitMillis = 500
+	p.PartitionMaxBytes = c.nextFetchSize()
+	req := kmsg.NewPtrFetchRequest()
+	req.MinBytes = 1
+	req.MaxBytes = p.PartitionMaxBytes
+	req.MaxWaitMillis = 500
+
 	if c.Committed {
-		q.IsolationLevel = 1
+		req.IsolationLevel = 1
 	}
-	q.Topics = []kmsg.FetchRequestTopic{{Topic: c.topic.Name, TopicID: c.topic.ID, Partitions: []kmsg.FetchRequestTopicPartition{p}}}
-	answer, err := q.RequestWith(ctx, c.client.Broker(int(leader)))
+
+	req.Topics = []kmsg.FetchRequestTopic{
+		{Topic: c.topic.Name, TopicID: c.topic.ID, Partitions: []kmsg.FetchRequestTopicPartition{p}},
+	}
+
+	resp, err := req.RequestWith(ctx, c.client.Broker(int(leader)))
 	if err != nil {
 		return nil, err
 	}
-	if err := kerr.ErrorForCode(answer.ErrorCode); err != nil {
+	if err := kerr.ErrorForCode(resp.ErrorCode); err != nil {
 		return nil, err
 	}
-	if len(answer.Topics) == 1 && len(answer.Topics[0].Partitions) == 1 {
-		got := &answer.Topics[0].Partitions[0]
+	if len(resp.Topics) == 1 && len(resp.Topics[0].Partitions) == 1 {
+		got := &resp.Topics[0].Partitions[0]
 		return got, kerr.ErrorForCode(got.ErrorCode)
 	}
-	if answer.ThrottleMillis > 0 {
+	if resp.ThrottleMillis > 0 {
 		return nil, ErrQuota
 	}
+
 	return nil, errNoRecords
 }
 
-// decode returns the wanted records of a response, and advances the cursor.
-func (c *Cursor) decode(answer *kmsg.FetchResponseTopicPartition) ([]*kgo.Record, error) {
-	read, next := c.unpack(answer)
+// decodeAndAdvance returns the wanted records of a response, and advances the cursor.
+func (c *Cursor) decodeAndAdvance(resp *kmsg.FetchResponseTopicPartition) ([]*kgo.Record, error) {
+	read, next := c.decompressNextRecords(resp)
 	if next <= c.Next && read.Err != nil {
-		last, ok := lastOffset(answer.RecordBatches)
+		last, ok := lastOffsetOfFirstBatch(resp.RecordBatches)
 		if !c.SkipUnreadable || !ok {
-			return nil, finalError{read.Err}
+			return nil, permanentError{read.Err}
 		}
 		c.Unreadable++
 		read.Records = []*kgo.Record{{Topic: c.topic.Name, Partition: c.partition, Offset: c.Next}}
 		next = last + 1
 	}
+
 	if next <= c.Next {
 		return nil, errNoRecords
 	}
+
 	c.Next = min(next, c.End)
 	return slices.DeleteFunc(read.Records, func(r *kgo.Record) bool { return r.Offset >= c.End }), nil
 }
 
-// lastOffset reads the last offset of the first batch from its header.
-func lastOffset(batches []byte) (offset int64, ok bool) {
+// lastOffsetOfFirstBatch reads the last offset of the first batch from its header.
+func lastOffsetOfFirstBatch(batches []byte) (offset int64, ok bool) {
 	const deltaAt = 23
 	if len(batches) < deltaAt+4 {
 		return 0, false
@@ -222,13 +238,15 @@ func lastOffset(batches []byte) (offset int64, ok bool) {
 	return int64(binary.BigEndian.Uint64(batches)) + int64(binary.BigEndian.Uint32(batches[deltaAt:])), true
 }
 
-// fitRange narrows the range to what the partition has now. Retention removes records at the start, and the election of
-// a replica that was not in sync removes them at the end. It always returns an error, for the case that nothing changed.
-func (c *Cursor) fitRange(ctx context.Context) error {
+// clampRangeToLog narrows the range to what the partition has now. Retention removes records at the start, and the
+// election of a replica that was not in sync removes them at the end. It always returns an error, for the case that
+// nothing changed.
+func (c *Cursor) clampRangeToLog(ctx context.Context) error {
 	starts, err := c.client.Offsets(ctx, c.topic, Start)
 	if err != nil {
 		return err
 	}
+
 	ends, err := c.client.Offsets(ctx, c.topic, End)
 	if err != nil {
 		return err
@@ -237,6 +255,7 @@ func (c *Cursor) fitRange(ctx context.Context) error {
 		c.Expired += start - c.Next
 		c.Next = start
 	}
+
 	c.End = max(min(c.End, ends[c.partition]), c.Next)
 	return errNoRecords
 }

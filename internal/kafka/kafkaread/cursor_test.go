@@ -33,11 +33,13 @@ func newRig(t *testing.T, timeout time.Duration, options ...kgo.Opt) *rig {
 	r.client, err = newClient(timeout, append(options, kgo.SeedBrokers(r.cluster.ListenAddrs()...)))
 	r.must(err)
 	t.Cleanup(r.client.Close)
+
 	for range 20 {
 		value := make([]byte, 4000)
 		rand.Read(value)
 		r.must(r.client.ProduceSync(t.Context(), &kgo.Record{Topic: "orders", Value: value}).FirstErr())
 	}
+
 	r.topic, err = r.client.Describe(t.Context(), "orders")
 	r.must(err)
 	return r

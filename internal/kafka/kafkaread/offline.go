@@ -11,9 +11,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// leaderPatience is how long a partition may fail, while the cluster responds, before it counts as offline. A change of
+// leaderTimeout is how long a partition may fail, while the cluster responds, before it counts as offline. A change of
 // leaders takes less.
-const leaderPatience = 3 * time.Second
+const leaderTimeout = 3 * time.Second
 
 // Offline has the partitions of a topic that could not be read, each with the reason.
 type Offline map[int32]error
@@ -22,12 +22,13 @@ type Offline map[int32]error
 // Timeout. Such a partition looks empty from then on, so the caller must report what Unread returns.
 func (t *Topic) SkipOffline() { t.Offline = Offline{} }
 
-// tryMarkOffline leaves out a partition that has no leader or has failed for too long, and reports whether it did. The leaders must be up to date.
-func (t *Topic) skip(partition int32, since time.Time, why error) bool {
-	if t.Offline == nil || t.Leaders[partition] >= 0 && time.Since(since) < leaderPatience {
+// tryMarkOffline leaves out a partition that has no leader or has failed for too long, and reports whether it did. The
+// leaders must be up to date.
+func (t *Topic) tryMarkOffline(partition int32, since time.Time, reason error) bool {
+	if t.Offline == nil || (t.Leaders[partition] >= 0 && time.Since(since) < leaderTimeout) {
 		return false
 	}
-	t.Offline[partition] = why
+	t.Offline[partition] = reason
 	return true
 }
 
@@ -49,20 +50,22 @@ func (t *Topic) Unread() error {
 
 // Error implements error.
 func (e *OfflineError) Error() string {
-	const most = 12
+	const maxListed = 12
 	var numbers []string
-	for _, p := range e.Partitions[:min(len(e.Partitions), most)] {
+	for _, p := range e.Partitions[:min(len(e.Partitions), maxListed)] {
 		numbers = append(numbers, fmt.Sprint(p))
 	}
+
 	which := "partitions " + strings.Join(numbers, ", ")
 	if n := len(e.Partitions); n == 1 {
 		which = "partition " + numbers[0]
-	} else if n > most {
-		which += fmt.Sprintf(" and %d more", n-most)
+	} else if n > maxListed {
+		which += fmt.Sprintf(" and %d more", n-maxListed)
 	}
-	why := e.Cause.Error()
+
+	reason := e.Cause.Error()
 	if errors.Is(e.Cause, kerr.LeaderNotAvailable) {
-		why = "no leader"
+		reason = "no leader"
 	}
-	return fmt.Sprintf("%s of %s cannot be read (%s)", which, e.Topic, why)
+	return fmt.Sprintf("%s of %s cannot be read (%s)", which, e.Topic, reason)
 }

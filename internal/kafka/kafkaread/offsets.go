@@ -19,8 +19,8 @@ const (
 	StableEnd = -100 // the first record of an open transaction, or else End
 )
 
-// Offsets returns an offset for each partition. at is Start, End, StableEnd, or a time in milliseconds since 1970. For a
-// time, the offset is that of the first record at or after it, or else the end. A partition that is left out has 0.
+// Offsets returns an offset for each partition. at is Start, End, StableEnd, or a time in milliseconds since 1970. For
+// a time, the offset is that of the first record at or after it, or else the end. A partition that is left out has 0.
 func (c *Client) Offsets(ctx context.Context, topic *Topic, at int64) (offsets []int64, err error) {
 	// The ends come first, so that a record that arrives in between is not passed over.
 	if at >= 0 {
@@ -31,22 +31,25 @@ func (c *Client) Offsets(ctx context.Context, topic *Topic, at int64) (offsets [
 	} else {
 		offsets = make([]int64, len(topic.Leaders))
 	}
+
 	since := time.Now()
 	err = c.Retry(ctx, func() (failure error) {
 		failed := c.listOffsets(ctx, topic, at, offsets)
 		if len(failed) == 0 {
 			return nil
 		}
-		asked := slices.Clone(topic.Leaders)
+
+		oldLeaders := slices.Clone(topic.Leaders)
 		if err := c.Refresh(ctx, topic); err != nil {
 			since = time.Now()
 			return err
 		}
+
 		for _, p := range slices.Sorted(maps.Keys(failed)) {
-			if !c.mayPass(failed[p]) {
+			if !c.isRetriable(failed[p]) {
 				return failed[p]
 			}
-			if topic.Leaders[p] != asked[p] || !topic.skip(p, since, failed[p]) {
+			if topic.Leaders[p] != oldLeaders[p] || !topic.tryMarkOffline(p, since, failed[p]) {
 				failure = cmp.Or(failure, fmt.Errorf("partition %d: %w", p, failed[p]))
 			}
 		}
@@ -62,6 +65,7 @@ func (c *Client) listOffsets(ctx context.Context, topic *Topic, at int64, offset
 		at = End
 		isolation = 1
 	}
+
 	failed = map[int32]error{}
 	byLeader := map[int32][]kmsg.ListOffsetsRequestTopicPartition{}
 	for i, leader := range topic.Leaders {
@@ -78,17 +82,19 @@ func (c *Client) listOffsets(ctx context.Context, topic *Topic, at int64, offset
 	}
 
 	for leader, partitions := range byLeader {
-		q := kmsg.NewPtrListOffsetsRequest()
-		q.IsolationLevel = isolation
-		q.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: topic.Name, Partitions: partitions}}
-		answer, err := q.RequestWith(ctx, c.Broker(int(leader)))
-		if err != nil || len(answer.Topics) != 1 {
+		req := kmsg.NewPtrListOffsetsRequest()
+		req.IsolationLevel = isolation
+		req.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: topic.Name, Partitions: partitions}}
+
+		resp, err := req.RequestWith(ctx, c.Broker(int(leader)))
+		if err != nil || len(resp.Topics) != 1 {
 			for _, p := range partitions {
 				failed[p.Partition] = cmp.Or(err, failed[p.Partition])
 			}
 			continue
 		}
-		for _, p := range answer.Topics[0].Partitions {
+
+		for _, p := range resp.Topics[0].Partitions {
 			if failed[p.Partition] == nil { // it was not asked for
 				continue
 			}
@@ -98,6 +104,7 @@ func (c *Client) listOffsets(ctx context.Context, topic *Topic, at int64, offset
 			}
 		}
 	}
+
 	maps.DeleteFunc(failed, func(_ int32, err error) bool { return err == nil })
 	return failed
 }

@@ -30,25 +30,25 @@ type Topic struct {
 // Describe returns a topic. If it does not exist, the error is kerr.UnknownTopicOrPartition.
 func (c *Client) Describe(ctx context.Context, name string) (topic *Topic, err error) {
 	err = c.Retry(ctx, func() error {
-		topic, err = c.describe(ctx, name)
+		topic, err = c.describeTopicOnce(ctx, name)
 		if errors.Is(err, kerr.UnknownTopicOrPartition) {
-			return finalError{err}
+			return permanentError{err}
 		}
 		return err
 	})
 	return topic, err
 }
 
-func (c *Client) describe(ctx context.Context, name string) (*Topic, error) {
+func (c *Client) describeTopicOnce(ctx context.Context, name string) (*Topic, error) {
 	found, err := kafkaclient.Topic(ctx, c, name)
 	if err != nil {
 		return nil, err
 	}
-	return TopicOf(name, found), nil
+	return TopicFromMetadata(name, found), nil
 }
 
-// TopicOf returns the topic that a broker has described.
-func TopicOf(name string, found *kmsg.MetadataResponseTopic) *Topic {
+// TopicFromMetadata returns the topic that a broker has described.
+func TopicFromMetadata(name string, found *kmsg.MetadataResponseTopic) *Topic {
 	topic := &Topic{Name: name, ID: found.TopicID, Leaders: make([]int32, len(found.Partitions))}
 	for _, p := range found.Partitions {
 		if 0 <= p.Partition && int(p.Partition) < len(topic.Leaders) {
@@ -60,20 +60,22 @@ func TopicOf(name string, found *kmsg.MetadataResponseTopic) *Topic {
 
 // Refresh updates the leaders of a topic. It makes one attempt. The error may be ErrTopicDeleted.
 func (c *Client) Refresh(ctx context.Context, topic *Topic) error {
-	now, err := c.describe(ctx, topic.Name)
+	now, err := c.describeTopicOnce(ctx, topic.Name)
 	if errors.Is(err, kerr.UnknownTopicOrPartition) {
 		if err := contexts.Sleep(ctx, metadataLag); err != nil {
 			return err
 		}
-		now, err = c.describe(ctx, topic.Name)
+		now, err = c.describeTopicOnce(ctx, topic.Name)
 	}
+
 	switch {
 	case errors.Is(err, kerr.UnknownTopicOrPartition), err == nil && now.ID != topic.ID:
-		return finalError{ErrTopicDeleted}
+		return permanentError{ErrTopicDeleted}
 	case err != nil:
 		return err
 	}
-	c.reached.Store(true)
+
+	c.hasConnected.Store(true)
 	copy(topic.Leaders, now.Leaders)
 	return nil
 }

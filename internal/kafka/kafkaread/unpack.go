@@ -11,66 +11,71 @@ import (
 	"github.com/ackproxy/ackproxy/internal/kafka/decompress"
 )
 
-// unpackBytes is how much of a response is decompressed at a time, apart from the last batch. A larger batch is read in parts.
+// unpackBytes is how much of a response is decompressed at a time, apart from the last batch. A larger batch is read in
+// parts.
 const unpackBytes = 8 << 20
 
 var (
-	wholeBatches = decompress.New(unpackBytes)
-	errEnough    = errors.New("enough is decompressed for now")
+	wholeBatches  = decompress.New(unpackBytes)
+	errBudgetUsed = errors.New("enough is decompressed for now")
 )
 
-// largestUnpacked returns the limit for what must be in memory at once, in bytes. The caller often makes a copy.
-func largestUnpacked() int {
+// maxDecompressedBytes returns the limit for what must be in memory at once, in bytes. The caller often makes a copy.
+func maxDecompressedBytes() int {
 	return int(min(max(debug.SetMemoryLimit(-1)/3, unpackBytes), batch.MaxDecompressed))
 }
 
-// unpacker decompresses the first batches of one response.
-type unpacker struct{ packed, unpacked int }
+// budgetedDecompressor decompresses the first batches of one response.
+type budgetedDecompressor struct{ packed, unpacked int }
 
 // Decompress implements kgo.Decompressor.
-func (u *unpacker) Decompress(src []byte, codec kgo.CompressionCodecType) ([]byte, error) {
-	if u.unpacked >= unpackBytes {
-		return nil, errEnough
+func (d *budgetedDecompressor) Decompress(src []byte, codec kgo.CompressionCodecType) ([]byte, error) {
+	if d.unpacked >= unpackBytes {
+		return nil, errBudgetUsed
 	}
 	records, err := wholeBatches.Records(src, int16(codec))
 	if errors.Is(err, decompress.ErrTooLarge) {
 		return nil, kgo.ErrMaxDecompress
 	}
-	u.packed += len(src)
-	u.unpacked += len(records)
+	d.packed += len(src)
+	d.unpacked += len(records)
 	return records, err
 }
 
 // largeBatch is a batch that a cursor reads in parts.
 type largeBatch struct {
 	*batch.Parts
-	answer *kmsg.FetchResponseTopicPartition
+	resp *kmsg.FetchResponseTopicPartition
 }
 
-// unpack returns the first records of a response from c.Next on, and the offset after them.
-func (c *Cursor) unpack(answer *kmsg.FetchResponseTopicPartition) (read kgo.FetchPartition, next int64) {
+// decompressNextRecords returns the first records of a response from c.Next on, and the offset after them.
+func (c *Cursor) decompressNextRecords(resp *kmsg.FetchResponseTopicPartition) (read kgo.FetchPartition, next int64) {
 	options := kgo.ProcessFetchPartitionOpts{Offset: c.Next, Topic: c.topic.Name, Partition: c.partition}
 	if c.Committed {
 		options.IsolationLevel = kgo.ReadCommitted()
 	}
-	var u unpacker
+
+	var u budgetedDecompressor
 	if c.large == nil {
-		read, next = kgo.ProcessFetchPartition(options, answer, &u, nil)
+		read, next = kgo.ProcessFetchPartition(options, resp, &u, nil)
 		if u.unpacked >= unpackBytes {
 			c.client.lowerFetchBytes(int32(u.packed))
 		}
+
 		tooLarge, ok := errors.AsType[*kgo.ErrDecompressTooLarge](read.Err)
 		if !ok || next > c.Next {
 			return read, next
 		}
+
 		c.client.lowerFetchBytes(1)
-		parts, err := batch.NewParts(answer.RecordBatches, tooLarge.Offset, largestUnpacked())
+		parts, err := batch.NewParts(resp.RecordBatches, tooLarge.Offset, maxDecompressedBytes())
 		if err != nil {
 			return kgo.FetchPartition{Err: err}, c.Next
 		}
-		c.large = &largeBatch{parts, answer}
+		c.large = &largeBatch{Parts: parts, resp: resp}
 	}
-	part := *answer
+
+	part := *resp
 	part.RecordBatches, read.Err = c.large.From(c.Next)
 	if read.Err != nil {
 		c.large = nil
@@ -85,8 +90,8 @@ func (c *Client) lowerFetchBytes(n int32) {
 	}
 }
 
-// FetchLimits returns the options for a consumer of what cursors have read before. A consumer decompresses whole responses, so
-// it gets less than the usual bytes and concurrent fetches if those would take too much memory.
+// FetchLimits returns the options for a consumer of what cursors have read before. A consumer decompresses whole
+// responses, so it gets less than the usual bytes and concurrent fetches if those would take too much memory.
 func (c *Client) FetchLimits(bytes int32, fetches int) []kgo.Opt {
 	bytes = min(bytes, c.fetchBytes.Load())
 	if bytes == 1 {

@@ -40,7 +40,7 @@ func (c Config) Number(key string) int64 {
 // Compacted reports whether the topic is known to be compacted.
 func (c Config) Compacted() bool { return strings.Contains(c[CleanupPolicy], "compact") }
 
-func (s *Survey) describeConfigs(ctx context.Context, client *kgo.Client) {
+func (s *Snapshot) addGroupConfigs(ctx context.Context, client *kgo.Client) {
 	configs := GroupConfigs(ctx, client, slices.Collect(maps.Keys(s.Groups))...)
 	for name, g := range s.Groups {
 		g.Config = configs[name]
@@ -49,35 +49,50 @@ func (s *Survey) describeConfigs(ctx context.Context, client *kgo.Client) {
 
 // GroupConfigs returns the settings of the groups for which the brokers report them.
 func GroupConfigs(ctx context.Context, client *kgo.Client, groups ...string) map[string]Config {
-	all := configsOf(ctx, client, kmsg.ConfigResourceTypeGroupConfig, groups, Window, DeliveryLimit, IsolationLevel, OffsetReset, RenewEnabled)
+	all := describeResourceConfigs(ctx, client, kmsg.ConfigResourceTypeGroupConfig, groups, Window, DeliveryLimit,
+		IsolationLevel, OffsetReset, RenewEnabled)
 	var ofBroker Config
 	for _, c := range all {
 		if c[Window] != "" {
 			continue
 		}
 		if ofBroker == nil {
-			ofBroker, _ = brokerConfig(ctx, client, brokerPrefix+Window, brokerPrefix+DeliveryLimit)
+			ofBroker, _ = describeAnyBrokerConfig(ctx, client, brokerPrefix+Window, brokerPrefix+DeliveryLimit)
 		}
 		c[Window] = ofBroker[brokerPrefix+Window]
 		c[DeliveryLimit] = cmp.Or(c[DeliveryLimit], ofBroker[brokerPrefix+DeliveryLimit])
 	}
+
 	return all
 }
 
-// configsOf returns some settings by the name of their resource. It leaves out resources that fail.
-func configsOf(ctx context.Context, client *kgo.Client, kind kmsg.ConfigResourceType, names []string, keys ...string) map[string]Config {
+// describeResourceConfigs returns some settings by the name of their resource. It leaves out resources that fail.
+func describeResourceConfigs(
+	ctx context.Context,
+	client *kgo.Client,
+	kind kmsg.ConfigResourceType,
+	names []string,
+	keys ...string,
+) map[string]Config {
 	all := map[string]Config{}
 	if len(names) == 0 {
 		return all
 	}
+
 	request := kmsg.NewPtrDescribeConfigsRequest()
 	for _, name := range names {
-		request.Resources = append(request.Resources, kmsg.DescribeConfigsRequestResource{ResourceType: kind, ResourceName: name, ConfigNames: keys})
+		request.Resources = append(request.Resources, kmsg.DescribeConfigsRequestResource{
+			ResourceType: kind,
+			ResourceName: name,
+			ConfigNames:  keys,
+		})
 	}
+
 	for _, shard := range client.RequestSharded(ctx, request) {
 		if shard.Err != nil {
 			continue
 		}
+
 		for _, resource := range shard.Resp.(*kmsg.DescribeConfigsResponse).Resources {
 			if resource.ErrorCode != 0 {
 				continue
@@ -91,32 +106,35 @@ func configsOf(ctx context.Context, client *kgo.Client, kind kmsg.ConfigResource
 			all[resource.ResourceName] = c
 		}
 	}
+
 	return all
 }
 
-// brokerConfig returns settings of one broker, which are empty without DescribeConfigs on the cluster, and the number
-// of brokers.
-func brokerConfig(ctx context.Context, client *kgo.Client, keys ...string) (c Config, brokers int) {
+// describeAnyBrokerConfig returns settings of one broker, which are empty without DescribeConfigs on the cluster, and
+// the number of brokers.
+func describeAnyBrokerConfig(ctx context.Context, client *kgo.Client, keys ...string) (c Config, brokers int) {
 	request := kmsg.NewPtrMetadataRequest()
 	request.Topics = []kmsg.MetadataRequestTopic{} // nil would ask for all
 	response, err := request.RequestWith(ctx, client)
 	if err != nil || len(response.Brokers) == 0 {
 		return Config{}, 0
 	}
+
 	id := strconv.Itoa(int(response.Brokers[0].NodeID))
-	c = configsOf(ctx, client, kmsg.ConfigResourceTypeBroker, []string{id}, keys...)[id]
+	c = describeResourceConfigs(ctx, client, kmsg.ConfigResourceTypeBroker, []string{id}, keys...)[id]
 	if c == nil {
 		c = Config{}
 	}
 	return c, len(response.Brokers)
 }
 
-// stateTopicProblem says why the topic for the state of share groups does not exist, or returns "" if it does or that
-// is unknown.
-func stateTopicProblem(ctx context.Context, client *kgo.Client) string {
+// explainMissingStateTopic says why the topic for the state of share groups does not exist, or returns "" if it does or
+// that is unknown.
+func explainMissingStateTopic(ctx context.Context, client *kgo.Client) string {
 	const replicas = "share.coordinator.state.topic.replication.factor"
 	request := kmsg.NewPtrMetadataRequest()
 	request.Topics = []kmsg.MetadataRequestTopic{{Topic: kmsg.StringPtr(stateTopic)}}
+
 	response, err := request.RequestWith(ctx, client)
 	if err != nil || len(response.Topics) != 1 {
 		return ""
@@ -124,12 +142,15 @@ func stateTopicProblem(ctx context.Context, client *kgo.Client) string {
 	if !errors.Is(kerr.ErrorForCode(response.Topics[0].ErrorCode), kerr.UnknownTopicOrPartition) {
 		return ""
 	}
-	c, brokers := brokerConfig(ctx, client, replicas)
+
+	c, brokers := describeAnyBrokerConfig(ctx, client, replicas)
 	switch needed := c.Number(replicas); {
 	case needed > int64(brokers):
-		return fmt.Sprintf("%s does not exist: it needs %d brokers (%s), and the cluster has %d", stateTopic, needed, replicas, brokers)
+		return fmt.Sprintf("%s does not exist: it needs %d brokers (%s), and the cluster has %d",
+			stateTopic, needed, replicas, brokers)
 	case needed == 0 && brokers < 3:
-		return fmt.Sprintf("%s does not exist: it needs 3 brokers unless %s is lower, and the cluster has %d", stateTopic, replicas, brokers)
+		return fmt.Sprintf("%s does not exist: it needs 3 brokers unless %s is lower, and the cluster has %d",
+			stateTopic, replicas, brokers)
 	}
 	return "" // a new cluster is still creating it
 }

@@ -12,31 +12,34 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// GroupsAtOnce is for how many groups a coordinator is asked at a time. A broker reads their state through the queue in which it also writes acknowledgements, and goes on when the client has stopped waiting. A few requests for hundreds of groups stall all share groups.
-const GroupsAtOnce = 32
+// MaxGroupsPerRequest is for how many groups a coordinator is asked at a time. A broker reads their state through the
+// queue in which it also writes acknowledgements, and goes on when the client has stopped waiting. A few requests for
+// hundreds of groups stall all share groups.
+const MaxGroupsPerRequest = 32
 
-// describeOffsets is Read with the partitions that have no start offset, and without their logs.
-func describeOffsets(ctx context.Context, client *kgo.Client, groups []string) *answers {
-	lists := byCoordinator(ctx, client, withoutRepeats(groups))
+// describeShareGroupOffsets is Read with the partitions that have no start offset, and without their logs.
+func describeShareGroupOffsets(ctx context.Context, client *kgo.Client, groups []string) *offsetResults {
+	lists := splitGroupsByCoordinator(ctx, client, dedupeKeepingOrder(groups))
 	shards := make([][]kgo.ResponseShard, len(lists))
-	var asking sync.WaitGroup
+	var wg sync.WaitGroup
 	for i, list := range lists {
-		asking.Go(func() { shards[i] = askInTurn(ctx, client, list) })
+		wg.Go(func() { shards[i] = requestOffsetsInChunks(ctx, client, list) })
 	}
-	asking.Wait()
+	wg.Wait()
 
-	result := &answers{}
+	result := &offsetResults{}
 	for _, shard := range slices.Concat(shards...) {
 		result.addShard(shard)
 	}
 	slices.SortFunc(result.partitions, func(a, b Partition) int {
-		return cmp.Or(cmp.Compare(a.Group, b.Group), cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
+		return cmp.Or(cmp.Compare(a.Group, b.Group), cmp.Compare(a.Topic, b.Topic),
+			cmp.Compare(a.Partition, b.Partition))
 	})
 	return result
 }
 
-// withoutRepeats keeps the order: if the time runs out, the caller's first groups have their responses.
-func withoutRepeats(groups []string) (distinct []string) {
+// dedupeKeepingOrder keeps the order: if the time runs out, the caller's first groups have their responses.
+func dedupeKeepingOrder(groups []string) (distinct []string) {
 	seen := map[string]bool{}
 	for _, group := range groups {
 		if !seen[group] {
@@ -47,19 +50,23 @@ func withoutRepeats(groups []string) (distinct []string) {
 	return distinct
 }
 
-// byCoordinator splits many groups, so that a coordinator which does not respond holds up only its own.
-func byCoordinator(ctx context.Context, client *kgo.Client, groups []string) (lists [][]string) {
-	if len(groups) <= GroupsAtOnce {
+// splitGroupsByCoordinator splits many groups, so that a coordinator which does not respond holds up only its own.
+func splitGroupsByCoordinator(ctx context.Context, client *kgo.Client, groups []string) (lists [][]string) {
+	if len(groups) <= MaxGroupsPerRequest {
 		return [][]string{groups}
 	}
+
 	request := kmsg.NewPtrFindCoordinatorRequest()
 	request.CoordinatorKeys = groups
 	nodes := map[string]int32{}
-	if response, _ := request.RequestWith(ctx, client); response != nil { // the request for the offsets reports a failure
+
+	// the request for the offsets reports a failure
+	if response, _ := request.RequestWith(ctx, client); response != nil {
 		for _, c := range response.Coordinators {
 			nodes[c.Key] = c.NodeID
 		}
 	}
+
 	index := map[int32]int{}
 	for _, group := range groups {
 		i, known := index[nodes[group]]
@@ -70,31 +77,36 @@ func byCoordinator(ctx context.Context, client *kgo.Client, groups []string) (li
 		}
 		lists[i] = append(lists[i], group)
 	}
+
 	return lists
 }
 
-// askInTurn asks for a few groups at a time. When a request gets no response, the remaining groups fail with it.
-func askInTurn(ctx context.Context, client *kgo.Client, groups []string) (shards []kgo.ResponseShard) {
+// requestOffsetsInChunks asks for a few groups at a time. When a request gets no response, the remaining groups fail
+// with it.
+func requestOffsetsInChunks(ctx context.Context, client *kgo.Client, groups []string) (shards []kgo.ResponseShard) {
 	var unanswered error
-	for some := range slices.Chunk(groups, GroupsAtOnce) {
+	for some := range slices.Chunk(groups, MaxGroupsPerRequest) {
 		request := kmsg.NewPtrDescribeShareGroupOffsetsRequest()
 		for _, group := range some {
 			// Without a list of topics, the broker describes all that the group has.
 			request.Groups = append(request.Groups, kmsg.DescribeShareGroupOffsetsRequestGroup{GroupID: group})
 		}
+
 		if unanswered != nil {
 			shards = append(shards, kgo.ResponseShard{Req: request, Err: unanswered})
 			continue
 		}
+
 		turn := client.RequestSharded(ctx, request)
 		shards = append(shards, turn...)
-		unanswered = whyUnanswered(turn)
+		unanswered = errorIfNoGroupResponded(turn)
 	}
+
 	return shards
 }
 
-// whyUnanswered returns nil if any group of a request has a response, or a refusal that is about itself.
-func whyUnanswered(shards []kgo.ResponseShard) (why error) {
+// errorIfNoGroupResponded returns nil if any group of a request has a response, or a refusal that is about itself.
+func errorIfNoGroupResponded(shards []kgo.ResponseShard) (lastErr error) {
 	var errs []error
 	for _, shard := range shards {
 		if shard.Err != nil {
@@ -105,11 +117,12 @@ func whyUnanswered(shards []kgo.ResponseShard) (why error) {
 			errs = append(errs, kerr.ErrorForCode(group.ErrorCode))
 		}
 	}
+
 	for _, err := range errs {
-		if code, isCode := errors.AsType[*kerr.Error](err); err == nil || isCode && !code.Retriable {
+		if code, isCode := errors.AsType[*kerr.Error](err); err == nil || (isCode && !code.Retriable) {
 			return nil
 		}
-		why = err
+		lastErr = err
 	}
-	return why
+	return lastErr
 }

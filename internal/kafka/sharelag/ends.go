@@ -8,14 +8,16 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// Lacks reports whether the brokers have not listed a group, or have said that it does not exist.
-func (s *Survey) Lacks(group string) bool { return s.Groups[group] == nil || s.Groups[group].Missing }
+// IsGroupMissing reports whether the brokers have not listed a group, or have said that it does not exist.
+func (s *Snapshot) IsGroupMissing(group string) bool {
+	return s.Groups[group] == nil || s.Groups[group].Missing
+}
 
 // AddEnds asks for the ends of some topics. A group that was deleted has no partitions that would bring them.
-func (s *Survey) AddEnds(ctx context.Context, client *kgo.Client, topics []string) {
-	ctx, cancel := withTimeout(ctx, client, Timeout)
+func (s *Snapshot) AddEnds(ctx context.Context, client *kgo.Client, topics []string) {
+	ctx, cancel := withQueryTimeout(ctx, client, Timeout)
 	defer cancel()
-	described := Survey{Topics: map[string]Config{}, Replication: map[string]Replication{}}
+	described := Snapshot{Topics: map[string]Config{}, Replication: map[string]Replication{}}
 	described.describeTopics(ctx, client, topics)
 	for topic, r := range described.Replication {
 		for index := range r.Partitions {
@@ -23,11 +25,11 @@ func (s *Survey) AddEnds(ctx context.Context, client *kgo.Client, topics []strin
 		}
 	}
 	led := slices.DeleteFunc(slices.Clone(s.Ends), described.isLeaderless)
-	addLogs(s.Ends, readLogs(ctx, client, led, time.Now(), nil))
+	attachLogsAndAdjustLag(s.Ends, queryPartitionLogs(ctx, client, led, time.Now(), nil))
 }
 
 // WithoutGroup returns a partition from AddEnds, or nil. Its Log is nil if its leader has not responded.
-func (s *Survey) WithoutGroup(topicID string, index int32) *Partition {
+func (s *Snapshot) WithoutGroup(topicID string, index int32) *Partition {
 	i := slices.IndexFunc(s.Ends, func(p Partition) bool { return p.TopicID == topicID && p.Partition == index })
 	if i < 0 {
 		return nil

@@ -12,81 +12,93 @@ import (
 )
 
 // History has the ends that partitions had at some past times, by the timestamps of their records.
-type History map[micros.Time]map[place]int64
+type History map[micros.Time]map[topicPartition]int64
 
-// deleted stands for an end that nobody can tell any more, because deleted records have no times.
-const deleted = -1
+// unknownEnd stands for an end that nobody can tell any more, because deleted records have no times.
+const unknownEnd = -1
 
 // AddHistory sets History for some times. It takes from known what that has. It needs Describe on the topics.
-func (s *Survey) AddHistory(ctx context.Context, client *kgo.Client, times []time.Time, known History) {
-	ctx, cancel := withTimeout(ctx, client, Timeout)
+func (s *Snapshot) AddHistory(ctx context.Context, client *kgo.Client, times []time.Time, known History) {
+	ctx, cancel := withQueryTimeout(ctx, client, Timeout)
 	defer cancel()
+
 	var partitions []Partition
 	for _, g := range s.Groups {
 		partitions = append(partitions, g.Partitions...)
 	}
+
 	partitions = slices.DeleteFunc(partitions, func(p Partition) bool { return p.Log == nil })
 	s.History = History{}
 	for _, at := range times {
 		if at.After(s.At) || s.History[micros.FromTime(at)] != nil {
 			continue
 		}
-		ends := map[place]int64{}
+
+		ends := map[topicPartition]int64{}
 		var missing []Partition
 		for _, p := range partitions {
-			key := place{p.TopicID, p.Partition}
+			key := topicPartition{topic: p.TopicID, partition: p.Partition}
 			if end, found := known[micros.FromTime(at)][key]; found {
 				ends[key] = end
 			} else {
 				missing = append(missing, p)
 			}
 		}
+
 		if len(missing) > 0 {
-			maps.Copy(ends, endsAt(ctx, client, missing, at))
+			maps.Copy(ends, listEndOffsetsAtTime(ctx, client, missing, at))
 		}
 		s.History[micros.FromTime(at)] = ends
 	}
 }
 
-// endsAt has the ids of the topics in its keys, because a name can pass to a new topic.
-func endsAt(ctx context.Context, client *kgo.Client, partitions []Partition, at time.Time) map[place]int64 {
+// listEndOffsetsAtTime has the ids of the topics in its keys, because a name can pass to a new topic.
+func listEndOffsetsAtTime(
+	ctx context.Context,
+	client *kgo.Client,
+	partitions []Partition,
+	at time.Time,
+) map[topicPartition]int64 {
 	offsets := listOffsets(ctx, client, partitions, at.UnixMilli(), readUncommitted)
-	ends := map[place]int64{}
+	ends := map[topicPartition]int64{}
 	for _, p := range partitions {
-		offset, answered := offsets[place{p.Topic, p.Partition}]
+		offset, responded := offsets[topicPartition{topic: p.Topic, partition: p.Partition}]
 		if offset < 0 { // no record is that young
 			offset = p.Log.End
 		}
 		if offset <= p.Log.Start && p.Log.Start > 0 {
-			offset = deleted
+			offset = unknownEnd
 		}
-		if answered {
-			ends[place{p.TopicID, p.Partition}] = min(offset, p.Log.End)
+		if responded {
+			ends[topicPartition{topic: p.TopicID, partition: p.Partition}] = min(offset, p.Log.End)
 		}
 	}
+
 	return ends
 }
 
 // EndAt returns the end that a partition had at a time of History, or its present end for a later time.
-func (s *Survey) EndAt(p *Partition, since micros.Time) (end int64, known bool) {
+func (s *Snapshot) EndAt(p *Partition, since micros.Time) (end int64, known bool) {
 	if since >= micros.FromTime(s.At) {
 		return p.Log.End, true
 	}
-	end, known = s.History[since][place{p.TopicID, p.Partition}]
-	return end, known && end != deleted
+	end, known = s.History[since][topicPartition{topic: p.TopicID, partition: p.Partition}]
+	return end, known && end != unknownEnd
 }
 
 // AddOthers sets Others.
-func (s *Survey) AddOthers(ctx context.Context, client *kgo.Client) {
-	ctx, cancel := withTimeout(ctx, client, Timeout)
+func (s *Snapshot) AddOthers(ctx context.Context, client *kgo.Client) {
+	ctx, cancel := withQueryTimeout(ctx, client, Timeout)
 	defer cancel()
+
 	listed, _ := Groups(ctx, client) // nothing relies on the list being complete
-	others := Survey{Groups: map[string]*Group{}}
+	others := Snapshot{Groups: map[string]*Group{}}
 	for _, name := range listed {
 		if s.Groups[name] == nil {
 			others.Groups[name] = &Group{}
 		}
 	}
+
 	if len(others.Groups) > 0 {
 		others.describeGroups(ctx, client)
 	}
@@ -94,7 +106,7 @@ func (s *Survey) AddOthers(ctx context.Context, client *kgo.Client) {
 }
 
 // FirstSince returns the lowest offset of a partition that is known to have arrived after a time, or else its end.
-func (s *Survey) FirstSince(p *Partition, since micros.Time) int64 {
+func (s *Snapshot) FirstSince(p *Partition, since micros.Time) int64 {
 	first := s.FirstInHistory(p, since)
 	for i, arrived := range p.Log.Arrived {
 		if micros.FromTime(s.At.Add(-Ages[i])) >= since {
@@ -105,7 +117,7 @@ func (s *Survey) FirstSince(p *Partition, since micros.Time) int64 {
 }
 
 // FirstInHistory is FirstSince by History alone.
-func (s *Survey) FirstInHistory(p *Partition, since micros.Time) int64 {
+func (s *Snapshot) FirstInHistory(p *Partition, since micros.Time) int64 {
 	first := p.Log.End
 	for at := range s.History {
 		if end, known := s.EndAt(p, at); known && at >= since {

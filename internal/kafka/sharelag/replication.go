@@ -39,33 +39,45 @@ func (o Outage) String() string {
 	if o.Needed == 0 {
 		return fmt.Sprintf("Partition %d of %s has no leader", o.Partition, o.Topic)
 	}
-	return fmt.Sprintf("Partition %d of %s needs %d in-sync replicas (%s), and has %d", o.Partition, o.Topic, o.Needed, minISR, o.InSync)
+	return fmt.Sprintf("Partition %d of %s needs %d in-sync replicas (%s), and has %d",
+		o.Partition, o.Topic, o.Needed, minISR, o.InSync)
 }
 
 // describeTopics adds the replication and the settings of those topics that the Snapshot does not have yet.
-func (s *Survey) describeTopics(ctx context.Context, client *kgo.Client, names []string) {
+func (s *Snapshot) describeTopics(ctx context.Context, client *kgo.Client, names []string) {
 	names = slices.Sorted(slices.Values(names))
-	names = slices.DeleteFunc(slices.Compact(names), func(name string) bool { return s.Replication[name].Partitions > 0 })
+	names = slices.DeleteFunc(slices.Compact(names), func(name string) bool {
+		return s.Replication[name].Partitions > 0
+	})
 	if len(names) == 0 {
 		return
 	}
+
 	request := kmsg.NewPtrMetadataRequest()
 	for _, name := range names {
 		request.Topics = append(request.Topics, kmsg.MetadataRequestTopic{Topic: &name})
 	}
+
 	response, err := request.RequestWith(ctx, client)
 	if err != nil {
 		return // the requests about the lag fail, too, and say why
 	}
-	maps.Copy(s.Topics, configsOf(ctx, client, kmsg.ConfigResourceTypeTopic, names, CleanupPolicy, minISR, "retention.ms"))
+
+	maps.Copy(s.Topics, describeResourceConfigs(ctx, client, kmsg.ConfigResourceTypeTopic, names, CleanupPolicy, minISR,
+		"retention.ms"))
 	for i := range response.Topics {
 		if t := &response.Topics[i]; t.Topic != nil {
-			s.Replication[*t.Topic] = replicationOf(t, response.Brokers, int(s.Topics[*t.Topic].Number(minISR)))
+			s.Replication[*t.Topic] = replicationFromMetadata(t, response.Brokers,
+				int(s.Topics[*t.Topic].Number(minISR)))
 		}
 	}
 }
 
-func replicationOf(t *kmsg.MetadataResponseTopic, brokers []kmsg.MetadataResponseBroker, minimum int) Replication {
+func replicationFromMetadata(
+	t *kmsg.MetadataResponseTopic,
+	brokers []kmsg.MetadataResponseBroker,
+	minimum int,
+) Replication {
 	r := Replication{ID: base64.RawURLEncoding.EncodeToString(t.TopicID[:]), Partitions: int32(len(t.Partitions))}
 	for _, p := range t.Partitions {
 		needed := min(minimum, len(p.Replicas)) // as brokers do
@@ -73,22 +85,31 @@ func replicationOf(t *kmsg.MetadataResponseTopic, brokers []kmsg.MetadataRespons
 		case p.Leader < 0:
 			r.Leaderless = append(r.Leaderless, Outage{Topic: *t.Topic, Partition: p.Partition})
 		case len(p.ISR) < needed:
-			r.BelowMinISR = append(r.BelowMinISR, Outage{*t.Topic, p.Partition, len(p.ISR), needed})
+			r.BelowMinISR = append(r.BelowMinISR, Outage{
+				Topic:     *t.Topic,
+				Partition: p.Partition,
+				InSync:    len(p.ISR),
+				Needed:    needed,
+			})
 		case minimum == 0 && len(p.ISR) == 1 && len(p.Replicas) > 1:
 			r.InDoubt = true
 		}
+
 		for _, id := range p.Replicas {
-			if !slices.Contains(r.Down, id) && !slices.ContainsFunc(brokers, func(b kmsg.MetadataResponseBroker) bool { return b.NodeID == id }) {
+			if !slices.Contains(r.Down, id) && !slices.ContainsFunc(brokers, func(b kmsg.MetadataResponseBroker) bool {
+				return b.NodeID == id
+			}) {
 				r.Down = append(r.Down, id)
 			}
 		}
 	}
+
 	slices.Sort(r.Down)
 	return r
 }
 
 // StateOutages returns an outage of the state topic for each partition of a topic whose state the group cannot store.
-func (s *Survey) StateOutages(group, topic string) (found []Outage) {
+func (s *Snapshot) StateOutages(group, topic string) (found []Outage) {
 	state := s.Replication[stateTopic]
 	r := s.Replication[topic]
 	outages := slices.Concat(state.Leaderless, state.BelowMinISR)
@@ -114,20 +135,30 @@ func coordinatorPartition(key string, partitions int32) int32 {
 }
 
 // isLeaderless reports whether a request about a partition would only wait.
-func (s *Survey) isLeaderless(p Partition) bool {
-	return slices.ContainsFunc(s.Replication[p.Topic].Leaderless, func(o Outage) bool { return o.Partition == p.Partition })
+func (s *Snapshot) isLeaderless(p Partition) bool {
+	return slices.ContainsFunc(s.Replication[p.Topic].Leaderless, func(o Outage) bool {
+		return o.Partition == p.Partition
+	})
 }
 
-// withUnlisted returns the partitions of some responses, and those that were added to a topic since the group last had a member.
-func (s *Survey) withUnlisted(a *answers) (all []Partition) {
+// partitionsIncludingUnlisted returns the partitions of some responses, and those that were added to a topic since the
+// group last had a member.
+func (s *Snapshot) partitionsIncludingUnlisted(a *offsetResults) (all []Partition) {
 	for i, p := range a.partitions {
 		all = append(all, p)
 		isLast := i+1 == len(a.partitions) || a.partitions[i+1].Group != p.Group || a.partitions[i+1].Topic != p.Topic
 		if r := s.Replication[p.Topic]; isLast && r.ID == p.TopicID && a.failures[p.Group] == nil {
 			for index := p.Partition + 1; index < r.Partitions; index++ {
-				all = append(all, Partition{Group: p.Group, Topic: p.Topic, TopicID: p.TopicID, Partition: index, Start: -1})
+				all = append(all, Partition{
+					Group:     p.Group,
+					Topic:     p.Topic,
+					TopicID:   p.TopicID,
+					Partition: index,
+					Start:     -1,
+				})
 			}
 		}
 	}
+
 	return all
 }

@@ -13,13 +13,14 @@ func TestReplication(t *testing.T) {
 		{Partition: 1, Leader: 1, Replicas: []int32{1, 2}, ISR: []int32{1}},
 		{Partition: 2, Leader: -1, Replicas: []int32{2}},
 	}}
+
 	alive := []kmsg.MetadataResponseBroker{{NodeID: 1}}
-	r := replicationOf(topic, alive, 2)
+	r := replicationFromMetadata(topic, alive, 2)
 	const want = "[Partition 2 of orders has no leader] [Partition 1 of orders needs 2 in-sync replicas (min.insync.replicas), and has 1] [2] false"
 	if got := fmt.Sprint(r.Leaderless, r.BelowMinISR, r.Down, r.InDoubt); got != want {
 		t.Errorf("replication: got %q, want %q", got, want)
 	}
-	if r := replicationOf(topic, alive, 0); !r.InDoubt || r.BelowMinISR != nil {
+	if r := replicationFromMetadata(topic, alive, 0); !r.InDoubt || r.BelowMinISR != nil {
 		t.Errorf("replication without the minimum: got %+v, want InDoubt and no BelowMinISR", r)
 	}
 }

@@ -1,4 +1,5 @@
-// Package sharelag asks a cluster how far share groups have come, and how many records wait for them. Traffic does not show that, so the audit log cannot tell. Start with Snapshot.
+// Package sharelag asks a cluster how far share groups have come, and how many records wait for them. Traffic does not
+// show that, so the audit log cannot tell. Start with Snapshot.
 package sharelag
 
 import (
@@ -31,15 +32,16 @@ type Partition struct {
 	// Deleted counts the records that were deleted before the group had settled them. They are not in Lag.
 	Deleted int64
 	Log     *Log // nil if its leader has not responded
-	// Waited is how long the oldest record of the lag has been in the partition, at least. Only Snapshot.AddWaits sets it.
+	// Waited is how long the oldest record of the lag has been in the partition, at least. Only Snapshot.AddWaits sets
+	// it.
 	Waited time.Duration
 }
 
 // HasLag reports whether the brokers have reported the lag and the offsets of a partition, which may be nil.
 func (p *Partition) HasLag() bool { return p != nil && p.Lag != nil && p.Log != nil }
 
-// Passed returns the offset up to which the group has settled all records, if it went in order. Unlike Start, it includes
-// the latest acknowledgement. It needs HasLag.
+// Passed returns the offset up to which the group has settled all records, if it went in order. Unlike Start, it
+// includes the latest acknowledgement. It needs HasLag.
 func (p *Partition) Passed() int64 { return max(p.Start, p.Log.End-*p.Lag-p.Deleted) }
 
 // Read returns the partitions of groups, sorted by group, topic and number. It leaves out partitions without a start
@@ -52,89 +54,102 @@ func Read(ctx context.Context, client *kgo.Client, groups ...string) ([]Partitio
 	if len(groups) == 0 {
 		return nil, nil
 	}
-	result := describeOffsets(ctx, client, groups)
+	result := describeShareGroupOffsets(ctx, client, groups)
 	partitions := slices.DeleteFunc(result.partitions, func(p Partition) bool { return p.Start < 0 })
-	addLogs(partitions, readLogs(ctx, client, partitions, time.Now(), nil))
-	return partitions, result.err()
+	attachLogsAndAdjustLag(partitions, queryPartitionLogs(ctx, client, partitions, time.Now(), nil))
+	return partitions, result.summaryError()
 }
 
 // offsetResults collects the responses of all coordinators.
-type answers struct {
+type offsetResults struct {
 	partitions []Partition
 	failures   map[string]error // the first of each group
 }
 
-func (a *answers) fail(group string, err error) {
-	if a.failures == nil {
-		a.failures = map[string]error{}
+func (r *offsetResults) keepFirstFailure(group string, err error) {
+	if r.failures == nil {
+		r.failures = map[string]error{}
 	}
-	a.failures[group] = cmp.Or(a.failures[group], err)
+	r.failures[group] = cmp.Or(r.failures[group], err)
 }
 
-func (a *answers) addShard(shard kgo.ResponseShard) {
+func (r *offsetResults) addShard(shard kgo.ResponseShard) {
 	if shard.Err != nil {
 		for _, group := range shard.Req.(*kmsg.DescribeShareGroupOffsetsRequest).Groups {
-			a.failGroup(group.GroupID, shard.Err)
+			r.recordGroupError(group.GroupID, shard.Err)
 		}
 		return
 	}
+
 	for _, group := range shard.Resp.(*kmsg.DescribeShareGroupOffsetsResponse).Groups {
 		err := kerr.ErrorForCode(group.ErrorCode)
 		if err != nil {
-			a.failGroup(group.GroupID, err)
+			r.recordGroupError(group.GroupID, err)
 			continue
 		}
 		for _, topic := range group.Topics {
-			a.addTopic(group.GroupID, topic)
+			r.addTopic(group.GroupID, topic)
 		}
 	}
 }
 
-func (a *answers) failGroup(group string, err error) {
+func (r *offsetResults) recordGroupError(group string, err error) {
 	switch {
 	case errors.Is(err, kerr.GroupIDNotFound): // it has no partitions
 	case errors.Is(err, kerr.GroupAuthorizationFailed):
-		a.fail(group, fmt.Errorf("lag of group %q: %w (allow Describe on the group and its topics)", group, err))
+		r.keepFirstFailure(group,
+			fmt.Errorf("lag of group %q: %w (allow Describe on the group and its topics)", group, err))
 	default:
-		a.fail(group, fmt.Errorf("lag of group %q: %w", group, err))
+		r.keepFirstFailure(group, fmt.Errorf("lag of group %q: %w", group, err))
 	}
 }
 
-func (a *answers) addTopic(group string, topic kmsg.DescribeShareGroupOffsetsResponseGroupTopic) {
+func (r *offsetResults) addTopic(group string, topic kmsg.DescribeShareGroupOffsetsResponseGroupTopic) {
 	topicID := base64.RawURLEncoding.EncodeToString(topic.TopicID[:])
-	for _, answer := range topic.Partitions {
+	for _, resp := range topic.Partitions {
 		// With an error, the broker sends 0 as the start offset.
-		err := kerr.ErrorForCode(answer.ErrorCode)
+		err := kerr.ErrorForCode(resp.ErrorCode)
 		if err != nil {
-			a.fail(group, fmt.Errorf("lag of group %q in %s/%d: %w", group, topic.Topic, answer.Partition, err))
-			answer.StartOffset = -1
+			r.keepFirstFailure(group,
+				fmt.Errorf("lag of group %q in %s/%d: %w", group, topic.Topic, resp.Partition, err))
+			resp.StartOffset = -1
 		}
-		partition := Partition{Group: group, Topic: topic.Topic, TopicID: topicID, Partition: answer.Partition, Start: answer.StartOffset}
-		if answer.StartOffset >= 0 && answer.Lag >= 0 {
-			partition.Lag = &answer.Lag
+
+		partition := Partition{
+			Group:     group,
+			Topic:     topic.Topic,
+			TopicID:   topicID,
+			Partition: resp.Partition,
+			Start:     resp.StartOffset,
 		}
-		a.partitions = append(a.partitions, partition)
+
+		if resp.StartOffset >= 0 && resp.Lag >= 0 {
+			partition.Lag = &resp.Lag
+		}
+		r.partitions = append(r.partitions, partition)
 	}
 }
 
-// err returns one failure, because a cluster that is down fails all groups alike. It is the same one in each call.
-func (a *answers) err() error {
-	if len(a.failures) == 0 {
+// summaryError returns one failure, because a cluster that is down fails all groups alike. It is the same one in each
+// call.
+func (r *offsetResults) summaryError() error {
+	if len(r.failures) == 0 {
 		return nil
 	}
-	first := a.failures[slices.Min(slices.Collect(maps.Keys(a.failures)))]
-	if len(a.failures) == 1 {
+	first := r.failures[slices.Min(slices.Collect(maps.Keys(r.failures)))]
+	if len(r.failures) == 1 {
 		return first
 	}
-	return fmt.Errorf("%w; %d more failed", first, len(a.failures)-1)
+	return fmt.Errorf("%w; %d more failed", first, len(r.failures)-1)
 }
 
 // Groups returns the sorted names of the share groups that the client may describe, including those without members.
 // If some brokers fail, it returns the groups of the others together with the error.
 func Groups(ctx context.Context, client *kgo.Client) ([]string, error) {
 	const shareType = "share"
-	ctx, cancel := withTimeout(ctx, client, Timeout)
+	ctx, cancel := withQueryTimeout(ctx, client, Timeout)
 	defer cancel()
+
 	request := kmsg.NewPtrListGroupsRequest()
 	request.TypesFilter = []string{shareType}
 
@@ -153,6 +168,7 @@ func Groups(ctx context.Context, client *kgo.Client) ([]string, error) {
 			}
 		}
 	}
+
 	slices.Sort(names)
 	if failure != nil {
 		failure = fmt.Errorf("list the share groups: %w", failure)

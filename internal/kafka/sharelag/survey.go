@@ -20,7 +20,7 @@ import (
 const Timeout = 10 * time.Second
 
 // Snapshot is all that the brokers say about some share groups at one moment.
-type Survey struct {
+type Snapshot struct {
 	At          time.Time
 	Groups      map[string]*Group      // has every group that was asked for
 	Topics      map[string]Config      // by name
@@ -30,36 +30,38 @@ type Survey struct {
 	// Err is a failure that has left something unknown. The rest of the Snapshot is valid.
 	Err error
 	// Earlier is a Snapshot from some seconds before, which shows how fast the groups go on. See CompareWithEarlier.
-	Earlier *Survey
+	Earlier *Snapshot
 	// History and Others are for a timeline. Others has the members of the share groups that were not asked for.
 	History History
 	Others  map[string]*Group
 	// Ends has the partitions of the topics whose groups the brokers lack. See AddEnds.
 	Ends []Partition
 
-	older map[string]*Survey // see WithOlder
+	older map[string]*Snapshot // see WithOlder
 }
 
 // WithOlder returns a copy that also has some groups from older snapshots, by the name of the group.
-func (s *Survey) WithOlder(older map[string]*Survey) *Survey {
+func (s *Snapshot) WithOlder(older map[string]*Snapshot) *Snapshot {
 	all := *s
 	all.older = maps.Clone(older)
 	all.Groups = maps.Clone(s.Groups)
 	all.Topics = map[string]Config{}
 	all.Replication = map[string]Replication{}
-	for group, survey := range older {
-		all.Groups[group] = survey.Groups[group]
+
+	for group, snapshot := range older {
+		all.Groups[group] = snapshot.Groups[group]
 	}
-	byAge := slices.SortedFunc(maps.Values(older), func(a, b *Survey) int { return a.At.Compare(b.At) })
-	for _, survey := range append(byAge, s) {
-		maps.Copy(all.Topics, survey.Topics)
-		maps.Copy(all.Replication, survey.Replication)
+
+	byAge := slices.SortedFunc(maps.Values(older), func(a, b *Snapshot) int { return a.At.Compare(b.At) })
+	for _, snapshot := range append(byAge, s) {
+		maps.Copy(all.Topics, snapshot.Topics)
+		maps.Copy(all.Replication, snapshot.Replication)
 	}
 	return &all
 }
 
-// Of returns the snapshot that has asked about a group. Only its At and Earlier give the group's rates.
-func (s *Survey) Of(group string) *Survey { return cmp.Or(s.older[group], s) }
+// ForGroup returns the snapshot that has asked about a group. Only its At and Earlier give the group's rates.
+func (s *Snapshot) ForGroup(group string) *Snapshot { return cmp.Or(s.older[group], s) }
 
 // Group is a share group.
 type Group struct {
@@ -80,7 +82,7 @@ type Member struct {
 }
 
 // Partition returns a partition of a group, or nil. The Snapshot may be nil.
-func (s *Survey) Partition(group, topicID string, index int32) *Partition {
+func (s *Snapshot) Partition(group, topicID string, index int32) *Partition {
 	if s == nil || s.Groups[group] == nil {
 		return nil
 	}
@@ -93,8 +95,8 @@ func (s *Survey) Partition(group, topicID string, index int32) *Partition {
 	return nil
 }
 
-// Dropped reports whether a group has a member and no longer has a topic. The Snapshot may be nil.
-func (s *Survey) Dropped(group, memberID, topicID string) bool {
+// HasDroppedTopic reports whether a group has a member and no longer has a topic. The Snapshot may be nil.
+func (s *Snapshot) HasDroppedTopic(group, memberID, topicID string) bool {
 	isComplete := s != nil && s.Err == nil && s.NoStateTopic == ""
 	if !isComplete || s.Groups[group] == nil || s.Groups[group].Problem != "" {
 		return false
@@ -104,13 +106,13 @@ func (s *Survey) Dropped(group, memberID, topicID string) bool {
 		!slices.ContainsFunc(g.Partitions, func(p Partition) bool { return p.TopicID == topicID })
 }
 
-// Answered reports whether the brokers have described any group.
-func (s *Survey) Answered() bool {
+// HasDescribedGroups reports whether the brokers have described any group.
+func (s *Snapshot) HasDescribedGroups() bool {
 	return slices.ContainsFunc(slices.Collect(maps.Values(s.Groups)), func(g *Group) bool { return g.Described })
 }
 
 // HasBacklog reports whether some group has unsettled records that are older than the first of Ages.
-func (s *Survey) HasBacklog() bool {
+func (s *Snapshot) HasBacklog() bool {
 	for _, g := range s.Groups {
 		for _, p := range g.Partitions {
 			if p.HasLag() && p.Log.Arrived != nil && *p.Lag > p.Log.Arrived[0] {
@@ -121,8 +123,13 @@ func (s *Survey) HasBacklog() bool {
 	return false
 }
 
-// withTimeout limits a query. A client that keeps polling gives slow brokers more time, but no query exceeds a minute.
-func withTimeout(ctx context.Context, client *kgo.Client, timeout time.Duration) (context.Context, context.CancelFunc) {
+// withQueryTimeout limits a query. A client that keeps polling gives slow brokers more time, but no query exceeds a
+// minute.
+func withQueryTimeout(
+	ctx context.Context,
+	client *kgo.Client,
+	timeout time.Duration,
+) (context.Context, context.CancelFunc) {
 	ctx, cancelLimit := context.WithTimeout(ctx, time.Minute)
 	ctx, cancelAttempt := kafkaclient.WithAttemptTimeout(ctx, client, timeout)
 	return ctx, func() {
@@ -131,26 +138,37 @@ func withTimeout(ctx context.Context, client *kgo.Client, timeout time.Duration)
 	}
 }
 
-// Ask queries the brokers about some groups. It needs Describe on them and their topics, and DescribeConfigs for their settings. It ends within a minute.
-func Ask(ctx context.Context, client *kgo.Client, groups ...string) *Survey {
-	s := &Survey{At: time.Now(), Groups: map[string]*Group{}, Topics: map[string]Config{}, Replication: map[string]Replication{}}
+// TakeSnapshot queries the brokers about some groups. It needs Describe on them and their topics, and DescribeConfigs
+// for their settings. It ends within a minute.
+func TakeSnapshot(ctx context.Context, client *kgo.Client, groups ...string) *Snapshot {
+	s := &Snapshot{
+		At:          time.Now(),
+		Groups:      map[string]*Group{},
+		Topics:      map[string]Config{},
+		Replication: map[string]Replication{},
+	}
+
 	for _, name := range groups {
 		s.Groups[name] = &Group{}
 	}
+
 	if len(groups) == 0 {
 		return s
 	}
+
 	// A coordinator can take a tenth of a second for the lag of each group.
-	ctx, cancel := withTimeout(ctx, client, Timeout+time.Duration(len(s.Groups)-1)*300*time.Millisecond)
+	ctx, cancel := withQueryTimeout(ctx, client, Timeout+time.Duration(len(s.Groups)-1)*300*time.Millisecond)
 	defer cancel()
+
 	s.describeGroups(ctx, client)
 
 	// A group that waits for its first assignment has no offsets, and its coordinator may not respond until it has.
 	for _, g := range s.Groups {
 		if len(g.Members) > 0 && !slices.ContainsFunc(g.Members, func(m Member) bool { return len(m.Assigned) > 0 }) {
-			s.NoStateTopic = cmp.Or(s.NoStateTopic, stateTopicProblem(ctx, client))
+			s.NoStateTopic = cmp.Or(s.NoStateTopic, explainMissingStateTopic(ctx, client))
 		}
 	}
+
 	if s.NoStateTopic != "" {
 		return s
 	}
@@ -162,15 +180,16 @@ func Ask(ctx context.Context, client *kgo.Client, groups ...string) *Survey {
 			topics = append(topics, m.Subscribed...)
 		}
 	}
+
 	s.describeTopics(ctx, client, append(topics, stateTopic))
-	groups = slices.DeleteFunc(slices.Clone(groups), s.noteOutage)
+	groups = slices.DeleteFunc(slices.Clone(groups), s.markIfStateUnavailable)
 	if len(groups) == 0 {
 		return s
 	}
 
-	logs := map[place]*Log{}
+	logs := map[topicPartition]*Log{}
 	s.At = time.Now()
-	s.readLag(ctx, client, groups, topics, logs)
+	s.queryLogsAndLag(ctx, client, groups, topics, logs)
 
 	// Only that response names the topics to which no member subscribes.
 	topics = nil
@@ -183,26 +202,35 @@ func Ask(ctx context.Context, client *kgo.Client, groups ...string) *Survey {
 			}
 		}
 	}
+
 	if len(again) > 0 {
 		s.describeTopics(ctx, client, topics)
-		s.readLag(ctx, client, again, topics, logs)
+		s.queryLogsAndLag(ctx, client, again, topics, logs)
 	}
-	s.describeConfigs(ctx, client)
+
+	s.addGroupConfigs(ctx, client)
 	return s
 }
 
-// readLag adds the logs of some topics, and then sets the partitions of some groups. In the other order, a record that
-// arrives in between would seem to be settled.
-func (s *Survey) readLag(ctx context.Context, client *kgo.Client, groups, topics []string, logs map[place]*Log) {
+// queryLogsAndLag adds the logs of some topics, and then sets the partitions of some groups. In the other order, a
+// record that arrives in between would seem to be settled.
+func (s *Snapshot) queryLogsAndLag(
+	ctx context.Context,
+	client *kgo.Client,
+	groups, topics []string,
+	logs map[topicPartition]*Log,
+) {
 	var all []Partition
 	for _, topic := range slices.Compact(slices.Sorted(slices.Values(topics))) {
 		for index := range s.Replication[topic].Partitions {
 			all = append(all, Partition{Topic: topic, Partition: index})
 		}
 	}
-	maps.Copy(logs, readLogs(ctx, client, slices.DeleteFunc(all, s.isLeaderless), time.Now(), Ages))
-	result := describeOffsets(ctx, client, groups)
-	s.Err = cmp.Or(result.err(), s.Err)
+
+	maps.Copy(logs, queryPartitionLogs(ctx, client, slices.DeleteFunc(all, s.isLeaderless), time.Now(), Ages))
+	result := describeShareGroupOffsets(ctx, client, groups)
+	s.Err = cmp.Or(result.summaryError(), s.Err)
+
 	for _, name := range groups {
 		g := s.Groups[name]
 		g.Partitions = nil
@@ -210,8 +238,9 @@ func (s *Survey) readLag(ctx context.Context, client *kgo.Client, groups, topics
 			g.Problem = cmp.Or(g.Problem, err.Error())
 		}
 	}
-	partitions := s.withUnlisted(result)
-	addLogs(partitions, logs)
+
+	partitions := s.partitionsIncludingUnlisted(result)
+	attachLogsAndAdjustLag(partitions, logs)
 	for _, p := range partitions {
 		if g := s.Groups[p.Group]; g != nil {
 			g.Partitions = append(g.Partitions, p)
@@ -219,8 +248,9 @@ func (s *Survey) readLag(ctx context.Context, client *kgo.Client, groups, topics
 	}
 }
 
-// noteOutage reports whether the brokers cannot read the state of a group, and then sets its Problem. Asking for it would hold up the other groups.
-func (s *Survey) noteOutage(group string) bool {
+// markIfStateUnavailable reports whether the brokers cannot read the state of a group, and then sets its Problem.
+// Asking for it would hold up the other groups.
+func (s *Snapshot) markIfStateUnavailable(group string) bool {
 	g := s.Groups[group]
 	for _, m := range g.Members {
 		if slices.ContainsFunc(m.Subscribed, func(topic string) bool { return s.StateOutages(group, topic) != nil }) {
@@ -231,14 +261,16 @@ func (s *Survey) noteOutage(group string) bool {
 	return false
 }
 
-// Follow sets Earlier, and compares the producers' timestamps with the offsets that have moved since. Where more has arrived than they say, the ages of records are estimated from that rate.
-func (s *Survey) Follow(earlier *Survey) {
+// CompareWithEarlier sets Earlier, and compares the producers' timestamps with the offsets that have moved since. Where
+// more has arrived than they say, the ages of records are estimated from that rate.
+func (s *Snapshot) CompareWithEarlier(earlier *Snapshot) {
 	s.Earlier = earlier
 	interval := s.At.Sub(earlier.At)
 	covering := slices.IndexFunc(Ages, func(age time.Duration) bool { return age >= interval })
 	if covering < 0 || interval < time.Second {
 		return
 	}
+
 	for _, g := range s.Groups {
 		for _, p := range g.Partitions {
 			then := earlier.Partition(p.Group, p.TopicID, p.Partition)
@@ -247,42 +279,52 @@ func (s *Survey) Follow(earlier *Survey) {
 			}
 			if moved := p.Log.End - then.Log.End; moved > p.Log.Arrived[covering] {
 				for i, age := range Ages {
-					p.Log.Arrived[i] = max(p.Log.Arrived[i], int64(float64(moved)*max(age, interval).Seconds()/interval.Seconds()))
+					p.Log.Arrived[i] = max(p.Log.Arrived[i],
+						int64(float64(moved)*max(age, interval).Seconds()/interval.Seconds()))
 				}
 			}
 		}
 	}
 }
 
-func (s *Survey) describeGroups(ctx context.Context, client *kgo.Client) {
+func (s *Snapshot) describeGroups(ctx context.Context, client *kgo.Client) {
 	request := kmsg.NewPtrShareGroupDescribeRequest()
 	request.GroupIDs = slices.Sorted(maps.Keys(s.Groups))
 	for _, shard := range client.RequestSharded(ctx, request) {
 		if shard.Err != nil {
 			s.Err = cmp.Or(s.Err, shard.Err)
 			for _, name := range shard.Req.(*kmsg.ShareGroupDescribeRequest).GroupIDs {
-				s.Groups[name].Problem = describeProblem(shard.Err, nil)
+				s.Groups[name].Problem = explainDescribeError(shard.Err, nil)
 			}
 			continue
 		}
-		for _, answer := range shard.Resp.(*kmsg.ShareGroupDescribeResponse).Groups {
-			if g := s.Groups[answer.GroupID]; g != nil {
-				g.describe(&answer)
+
+		for _, resp := range shard.Resp.(*kmsg.ShareGroupDescribeResponse).Groups {
+			if g := s.Groups[resp.GroupID]; g != nil {
+				g.fillFromResponse(&resp)
 			}
 		}
 	}
 }
 
-func (g *Group) describe(answer *kmsg.ShareGroupDescribeResponseGroup) {
-	if err := kerr.ErrorForCode(answer.ErrorCode); err != nil {
-		g.Problem = describeProblem(err, answer.ErrorMessage)
+func (g *Group) fillFromResponse(resp *kmsg.ShareGroupDescribeResponseGroup) {
+	if err := kerr.ErrorForCode(resp.ErrorCode); err != nil {
+		g.Problem = explainDescribeError(err, resp.ErrorMessage)
 		g.Missing = errors.Is(err, kerr.GroupIDNotFound)
 		return
 	}
+
 	g.Described = true
-	g.State = answer.GroupState
-	for _, m := range answer.Members {
-		member := Member{ID: m.MemberID, ClientID: m.ClientID, Host: m.ClientHost, Subscribed: m.SubscribedTopicNames, Assigned: map[string][]int32{}}
+	g.State = resp.GroupState
+	for _, m := range resp.Members {
+		member := Member{
+			ID:         m.MemberID,
+			ClientID:   m.ClientID,
+			Host:       m.ClientHost,
+			Subscribed: m.SubscribedTopicNames,
+			Assigned:   map[string][]int32{},
+		}
+
 		for _, topic := range m.Assignment.TopicPartitions {
 			if len(topic.Partitions) > 0 {
 				member.Assigned[topic.Topic] = topic.Partitions
@@ -292,7 +334,7 @@ func (g *Group) describe(answer *kmsg.ShareGroupDescribeResponseGroup) {
 	}
 }
 
-func describeProblem(err error, message *string) string {
+func explainDescribeError(err error, message *string) string {
 	switch {
 	case errors.Is(err, kerr.GroupAuthorizationFailed):
 		return "the user lacks Describe on the group"

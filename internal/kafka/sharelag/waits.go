@@ -8,11 +8,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// AddWaits sets Waited in the partitions that have a lag, by the timestamps of their records. With only Describe, a client cannot
-// read a timestamp. So it searches for the age, to within 1 %. If the brokers fail, Waited is as much as was found out.
-func (s *Survey) AddWaits(ctx context.Context, client *kgo.Client) {
-	ctx, cancel := withTimeout(ctx, client, Timeout)
+// AddWaits sets Waited in the partitions that have a lag, by the timestamps of their records. With only Describe, a
+// client cannot read a timestamp. So it searches for the age, to within 1 %. If the brokers fail, Waited is as much as
+// was found out.
+func (s *Snapshot) AddWaits(ctx context.Context, client *kgo.Client) {
+	ctx, cancel := withQueryTimeout(ctx, client, Timeout)
 	defer cancel()
+
 	var all []*Partition
 	for _, g := range s.Groups {
 		for i := range g.Partitions {
@@ -21,41 +23,46 @@ func (s *Survey) AddWaits(ctx context.Context, client *kgo.Client) {
 			}
 		}
 	}
+
 	for len(all) > 0 && ctx.Err() == nil {
 		// A request can name a partition only once, so groups that share one take turns.
-		turn := map[place]*Partition{}
+		turn := map[topicPartition]*Partition{}
 		var later []*Partition
 		for _, p := range all {
-			if at := (place{p.Topic, p.Partition}); turn[at] == nil {
-				turn[at] = p
+			if key := (topicPartition{topic: p.Topic, partition: p.Partition}); turn[key] == nil {
+				turn[key] = p
 			} else {
 				later = append(later, p)
 			}
 		}
-		s.searchWaits(ctx, client, turn)
+
+		s.bisectOldestRecordAges(ctx, client, turn)
 		all = later
 	}
 }
 
-func (s *Survey) searchWaits(ctx context.Context, client *kgo.Client, all map[place]*Partition) {
+func (s *Snapshot) bisectOldestRecordAges(ctx context.Context, client *kgo.Client, all map[topicPartition]*Partition) {
 	const shortest, longest, steps = 100 * time.Millisecond, 10 * 365 * 24 * time.Hour, 12
 	var partitions []Partition
-	atMost := map[place]time.Duration{}
-	for at, p := range all {
+	atMost := map[topicPartition]time.Duration{}
+	for key, p := range all {
 		partitions = append(partitions, *p)
-		atMost[at] = longest
+		atMost[key] = longest
 	}
-	middle := func(at place) time.Duration {
-		return time.Duration(math.Sqrt(float64(max(all[at].Waited, shortest)) * float64(atMost[at])))
+
+	middle := func(key topicPartition) time.Duration {
+		return time.Duration(math.Sqrt(float64(max(all[key].Waited, shortest)) * float64(atMost[key])))
 	}
 	for range steps {
-		younger := listOffsetsAt(ctx, client, partitions, func(at place) int64 { return s.At.Add(-middle(at)).UnixMilli() }, readUncommitted)
-		for at, first := range younger {
-			p := all[at]
+		younger := listOffsetsPerTimestamp(ctx, client, partitions, func(key topicPartition) int64 {
+			return s.At.Add(-middle(key)).UnixMilli()
+		}, readUncommitted)
+		for key, first := range younger {
+			p := all[key]
 			if first < 0 || first > max(p.Passed(), p.Log.Start) {
-				p.Waited = middle(at)
+				p.Waited = middle(key)
 			} else {
-				atMost[at] = middle(at)
+				atMost[key] = middle(key)
 			}
 		}
 	}

@@ -7,7 +7,8 @@ import "github.com/twmb/franz-go/pkg/kerr"
 // will then not confirm the topic's id to that client, so nobody should wait for its name.
 func Denied(code int16) bool {
 	switch code {
-	case kerr.UnknownTopicID.Code, kerr.UnknownTopicOrPartition.Code, kerr.TopicAuthorizationFailed.Code, kerr.GroupAuthorizationFailed.Code:
+	case kerr.UnknownTopicID.Code, kerr.UnknownTopicOrPartition.Code, kerr.TopicAuthorizationFailed.Code,
+		kerr.GroupAuthorizationFailed.Code:
 		return true
 	}
 	return false

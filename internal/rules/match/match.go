@@ -38,16 +38,16 @@ func (s *Selector) MatchesMember(r *policy.Request) bool {
 }
 
 // MatchesGroup checks the name of a group.
-func (s *Selector) MatchesGroup(name string) bool { return pattern.FitsAny(s.Group, name) }
+func (s *Selector) MatchesGroup(name string) bool { return pattern.MatchesAny(s.Group, name) }
 
 // MatchesClient checks the client of a request.
 func (s *Selector) MatchesClient(r *policy.Request) bool {
-	return matchesAnyPattern(s.ClientID, r.ClientID) && pattern.FitsAny(s.Principal, r.Principal.Name) &&
+	return matchesAnyPattern(s.ClientID, r.ClientID) && pattern.MatchesAny(s.Principal, r.Principal.Name) &&
 		(s.Source == nil || (r.Conn != nil && pattern.Within(s.Source, r.Conn.Client)))
 }
 
 func matchesAnyPattern(patterns []pattern.Pattern, name []byte) bool {
-	return patterns == nil || pattern.FitsAny(patterns, string(name))
+	return patterns == nil || pattern.MatchesAny(patterns, string(name))
 }
 
 // topicIDLength is the length of a topic's id as text.

@@ -31,7 +31,7 @@ func (c *Counts) UnmarshalText(b []byte) error {
 
 	low, high, err := parseRange(text, math.MaxInt16, hint)
 	if err == nil && low == 0 {
-		err = settings.Bad(hint, "deliveries are counted from 1 on")
+		err = settings.InvalidValuef(hint, "deliveries are counted from 1 on")
 	}
 
 	c.low = int16(low)
@@ -55,7 +55,7 @@ func parseRange(text string, maxValue int64, hint string) (low, high int64, err 
 
 	isInOrder := 0 <= low && low <= high && high <= maxValue
 	if err != nil || !isInOrder {
-		return 0, 0, settings.Bad(hint, "%q is not a range from a lower number to a higher one", text)
+		return 0, 0, settings.InvalidValuef(hint, "%q is not a range from a lower number to a higher one", text)
 	}
 	return low, high, nil
 }

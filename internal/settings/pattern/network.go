@@ -18,11 +18,13 @@ func (n *Network) UnmarshalText(b []byte) error {
 		err = nil
 	}
 	if err != nil {
-		return settings.Bad("write 10.0.0.0/8, or an address", "%q is not a network", b)
+		return settings.InvalidValuef("write 10.0.0.0/8, or an address", "%q is not a network", b)
 	}
 	if p != p.Masked() {
-		return settings.Bad("write "+p.Masked().String()+", or the address alone", "%q is an address in a network", b)
+		return settings.InvalidValuef("write "+p.Masked().String()+", or the address alone",
+			"%q is an address in a network", b)
 	}
+
 	n.Prefix = p
 	return nil
 }
@@ -40,7 +42,7 @@ func Within(networks []Network, address string) bool {
 	return slices.ContainsFunc(networks, func(n Network) bool { return n.Contains(a.Addr().Unmap().WithZone("")) })
 }
 
-// FitsAny reports whether one of the patterns matches s. If patterns is nil, it returns true.
-func FitsAny(patterns []Pattern, s string) bool {
+// MatchesAny reports whether one of the patterns matches s. If patterns is nil, it returns true.
+func MatchesAny(patterns []Pattern, s string) bool {
 	return patterns == nil || slices.ContainsFunc(patterns, func(p Pattern) bool { return p.Match(s) })
 }

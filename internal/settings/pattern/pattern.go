@@ -25,6 +25,7 @@ func (p Pattern) Match(text string) bool {
 			again = i
 			continue
 		}
+
 		if at < len(p) {
 			_, width := utf8.DecodeRuneInString(text[i:])
 			if p[at] == '?' {
@@ -38,14 +39,17 @@ func (p Pattern) Match(text string) bool {
 				continue
 			}
 		}
+
 		if star < 0 {
 			return false
 		}
+
 		_, width := utf8.DecodeRuneInString(text[again:])
 		again += width
 		at = star
 		i = again
 	}
+
 	for at < len(p) && p[at] == '*' {
 		at++
 	}
@@ -53,17 +57,17 @@ func (p Pattern) Match(text string) bool {
 }
 
 // Meets reports whether some text matches both patterns.
-func (p Pattern) Meets(q Pattern) bool { return p.walk(q, false) }
+func (p Pattern) Meets(q Pattern) bool { return p.overlapsOrCovers(q, false) }
 
 // Covers reports whether p matches everything that q matches. It may return false by mistake if both have several
 // wildcards in a row.
 func (p Pattern) Covers(q Pattern) bool {
-	return p == All || p.Match(string(q)) && p.walk(q, true) // Match is much cheaper, and rules out most
+	return p == All || (p.Match(string(q)) && p.overlapsOrCovers(q, true)) // Match is much cheaper, and rules out most
 }
 
-// walk reports whether the two patterns can be matched against each other. A star may match any part of the other
-// pattern. If covers is true, only the wildcards of p count, and those of q are treated as characters.
-func (p Pattern) walk(q Pattern, covers bool) bool {
+// overlapsOrCovers reports whether the two patterns can be matched against each other. A star may match any part of the
+// other pattern. If covers is true, only the wildcards of p count, and those of q are treated as characters.
+func (p Pattern) overlapsOrCovers(q Pattern, covers bool) bool {
 	a := []rune(p)
 	b := []rune(q)
 	ends := make([][]bool, len(a)+1) // ends[i][j]: the first i characters of a match the first j of b
@@ -77,13 +81,15 @@ func (p Pattern) walk(q Pattern, covers bool) bool {
 			if j > 0 {
 				y = b[j-1]
 			}
-			star := x == '*' || y == '*' && !covers
-			questionMarkMatches := x == '?' && (y != '*' || !covers) || y == '?' && !covers
+
+			star := x == '*' || (y == '*' && !covers)
+			questionMarkMatches := (x == '?' && (y != '*' || !covers)) || (y == '?' && !covers)
 			charsMatch := x == y || questionMarkMatches
-			matchesWithOneLess := i > 0 && ends[i-1][j] || j > 0 && ends[i][j-1]
+			matchesWithOneLess := (i > 0 && ends[i-1][j]) || (j > 0 && ends[i][j-1])
 			prefixesMatch := i > 0 && j > 0 && ends[i-1][j-1]
-			ends[i][j] = i+j == 0 || star && matchesWithOneLess || charsMatch && prefixesMatch
+			ends[i][j] = i+j == 0 || (star && matchesWithOneLess) || (charsMatch && prefixesMatch)
 		}
 	}
+
 	return ends[len(a)][len(b)]
 }

@@ -23,7 +23,8 @@ func words(letters string, n int) []string {
 }
 
 func asRegexp(p Pattern) *regexp.Regexp {
-	return regexp.MustCompile(`(?s)^` + strings.NewReplacer(`\*`, `.*`, `\?`, `.`).Replace(regexp.QuoteMeta(string(p))) + `$`)
+	return regexp.MustCompile(`(?s)^` +
+		strings.NewReplacer(`\*`, `.*`, `\?`, `.`).Replace(regexp.QuoteMeta(string(p))) + `$`)
 }
 
 // For short patterns and texts, Match gives the same result as a regular expression.
@@ -49,6 +50,7 @@ func TestMeetsCovers(t *testing.T) {
 			fits[i] = append(fits[i], Pattern(p).Match(text))
 		}
 	}
+
 	for i, p := range patterns {
 		for k, q := range patterns {
 			meets, covers := false, true
@@ -56,9 +58,11 @@ func TestMeetsCovers(t *testing.T) {
 				meets = meets || fits[i][n] && fits[k][n]
 				covers = covers && (fits[i][n] || !fits[k][n])
 			}
+
 			if got := Pattern(p).Meets(Pattern(q)); got != meets {
 				t.Errorf("%q meets %q: got %v, want %v", p, q, got, meets)
 			}
+
 			got := Pattern(p).Covers(Pattern(q))
 			missed := covers && strings.Contains(p, "?") && strings.Contains(q, "*")
 			if got != covers && !missed {
@@ -78,7 +82,8 @@ func FuzzMatch(f *testing.F) {
 		if got := Pattern(p).Match(text); got != asRegexp(Pattern(p)).MatchString(text) {
 			t.Errorf("%q matches %q: got %v, want %v", p, text, got, !got)
 		}
-		if !Pattern(p).Covers(Pattern(p)) || Pattern(p).Match(text) && !Pattern(p).Meets(Pattern(strings.NewReplacer("*", "?").Replace(text))) {
+		if !Pattern(p).Covers(Pattern(p)) ||
+			Pattern(p).Match(text) && !Pattern(p).Meets(Pattern(strings.NewReplacer("*", "?").Replace(text))) {
 			t.Errorf("%q does not cover itself, or matches %q without meeting it", p, text)
 		}
 	})

@@ -16,5 +16,6 @@ func (p Pattern) Possible(m *settings.Mistakes, key, problem, hint string, all .
 
 // Principal reports a mistake if the pattern can match no principal.
 func (p Pattern) Principal(m *settings.Mistakes, key string) {
-	p.Possible(m, key, "no principal: a principal looks like User:alice, or is empty without authentication", "write User:alice, or User:*", "User:*", "AWSAccessKeyId:*", "")
+	p.Possible(m, key, "no principal: a principal looks like User:alice, or is empty without authentication",
+		"write User:alice, or User:*", "User:*", "AWSAccessKeyId:*", "")
 }

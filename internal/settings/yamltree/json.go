@@ -19,19 +19,19 @@ type jsonParser struct {
 
 func parseJSON(text []byte, limit int) ([]*yaml.Node, error) {
 	if bytes.Count(text, []byte(","))+bytes.Count(text, []byte("["))+bytes.Count(text, []byte("{")) > limit {
-		return nil, tooMany(1, limit)
+		return nil, tooManyValuesError(1, limit)
 	}
 	p := jsonParser{text: text, tokens: json.NewDecoder(bytes.NewReader(text)), line: 1, column: 1}
 	p.tokens.UseNumber()
-	root, err := p.value(0)
+	root, err := p.parseValue(0)
 	if err != nil {
 		return nil, err
 	}
 	return []*yaml.Node{{Kind: yaml.DocumentNode, Content: []*yaml.Node{root}}}, nil
 }
 
-// next returns the next token, and moves the position to its start.
-func (p *jsonParser) next() json.Token {
+// nextToken returns the next token, and moves the position to its start.
+func (p *jsonParser) nextToken() json.Token {
 	start := len(p.text) - len(bytes.TrimLeft(p.text[p.tokens.InputOffset():], " \t\r\n,:"))
 	for ; p.offset < start; p.offset++ {
 		if c := p.text[p.offset]; c == '\n' {
@@ -45,8 +45,8 @@ func (p *jsonParser) next() json.Token {
 	return token
 }
 
-func (p *jsonParser) value(depth int) (*yaml.Node, error) {
-	token := p.next()
+func (p *jsonParser) parseValue(depth int) (*yaml.Node, error) {
+	token := p.nextToken()
 	n := &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!null", Value: "null", Line: p.line, Column: p.column}
 	switch token := token.(type) {
 	case string:
@@ -62,23 +62,27 @@ func (p *jsonParser) value(depth int) (*yaml.Node, error) {
 		}
 	case json.Delim:
 		if depth >= MaxDepth {
-			return nil, tooDeep(n.Line, n.Column)
+			return nil, tooDeepError(n.Line, n.Column)
 		}
+
 		n.Kind = yaml.MappingNode
 		n.Tag = "!!map"
 		n.Value = ""
+
 		if token == '[' {
 			n.Kind = yaml.SequenceNode
 			n.Tag = "!!seq"
 		}
+
 		for p.tokens.More() {
-			child, err := p.value(depth + 1)
+			child, err := p.parseValue(depth + 1)
 			if err != nil {
 				return nil, err
 			}
 			n.Content = append(n.Content, child)
 		}
-		p.next()
+		p.nextToken()
 	}
+
 	return n, nil
 }

@@ -21,18 +21,31 @@ func loadLenient(text []byte) (documents []*yaml.Node, err error) {
 		} else if err != nil {
 			return nil, err
 		}
-		documents = append(documents, fromV3(&document, anchors))
+		documents = append(documents, convertV3Node(&document, anchors))
 	}
 }
 
-func fromV3(n *yamlv3.Node, anchors map[*yamlv3.Node]*yaml.Node) *yaml.Node {
-	out := &yaml.Node{Kind: yaml.Kind(n.Kind), Style: yaml.Style(n.Style), Tag: n.Tag, Value: n.Value, Anchor: n.Anchor, Alias: anchors[n.Alias],
-		HeadComment: n.HeadComment, LineComment: n.LineComment, FootComment: n.FootComment, Line: n.Line, Column: n.Column}
+func convertV3Node(n *yamlv3.Node, anchors map[*yamlv3.Node]*yaml.Node) *yaml.Node {
+	out := &yaml.Node{
+		Kind:        yaml.Kind(n.Kind),
+		Style:       yaml.Style(n.Style),
+		Tag:         n.Tag,
+		Value:       n.Value,
+		Anchor:      n.Anchor,
+		Alias:       anchors[n.Alias],
+		HeadComment: n.HeadComment,
+		LineComment: n.LineComment,
+		FootComment: n.FootComment,
+		Line:        n.Line,
+		Column:      n.Column,
+	}
+
 	if n.Anchor != "" {
 		anchors[n] = out
 	}
+
 	for _, child := range n.Content {
-		out.Content = append(out.Content, fromV3(child, anchors))
+		out.Content = append(out.Content, convertV3Node(child, anchors))
 	}
 	return out
 }

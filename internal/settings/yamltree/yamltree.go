@@ -1,4 +1,5 @@
-// Package yamltree parses YAML and JSON into nodes, within limits that keep time and memory in proportion to the text. Start with Parse.
+// Package yamltree parses YAML and JSON into nodes, within limits that keep time and memory in proportion to the text.
+// Start with Parse.
 package yamltree
 
 import (
@@ -42,9 +43,10 @@ func Parse(text []byte, budget *Budget) (documents []*yaml.Node, tolerated *Erro
 		documents, err = parseJSON(text, budget.values)
 		return documents, nil, err
 	}
-	if err := checkSeparators(text, budget.values); err != nil {
+	if err := checkEstimatedValueCount(text, budget.values); err != nil {
 		return nil, nil, err
 	}
+
 	c := checker{budget: budget, notUTF8: !utf8.Valid(text)}
 	if c.notUTF8 { // harmless in a comment
 		text = bytes.ToValidUTF8(text, []byte(string(utf8.RuneError)))
@@ -52,9 +54,10 @@ func Parse(text []byte, budget *Budget) (documents []*yaml.Node, tolerated *Erro
 	if bytes.Contains(text, []byte("%YAML")) {
 		text = version12.ReplaceAll(text, []byte("${1}1"))
 	}
-	documents, err = load(text)
+
+	documents, err = loadStrict(text)
 	if err != nil {
-		e := syntax(err, text)
+		e := explainSyntaxError(err, text)
 		if !strings.HasPrefix(e.Problem, "not valid YAML") {
 			return nil, nil, e
 		}
@@ -63,17 +66,22 @@ func Parse(text []byte, budget *Budget) (documents []*yaml.Node, tolerated *Erro
 		}
 		tolerated = e
 	}
+
 	for _, document := range documents {
-		if err := c.check(document.Content[0], nil, 0); err != nil {
+		if err := c.checkTreeLimits(document.Content[0], nil, 0); err != nil {
 			return nil, nil, err
 		}
 	}
-	documents = slices.DeleteFunc(documents, func(d *yaml.Node) bool { return d.Content[0].Tag == "!!null" && d.Content[0].Value == "" })
+
+	documents = slices.DeleteFunc(documents, func(d *yaml.Node) bool {
+		return d.Content[0].Tag == "!!null" && d.Content[0].Value == ""
+	})
 	return documents, tolerated, nil
 }
 
-func load(text []byte) (documents []*yaml.Node, err error) {
-	loader, err := yaml.NewLoader(bytes.NewReader(text), yaml.WithPlugin(loaderlimits.New(loaderlimits.DepthValue(MaxDepth))))
+func loadStrict(text []byte) (documents []*yaml.Node, err error) {
+	loader, err := yaml.NewLoader(bytes.NewReader(text),
+		yaml.WithPlugin(loaderlimits.New(loaderlimits.DepthValue(MaxDepth))))
 	for err == nil {
 		document := new(yaml.Node)
 		err = loader.Load(document)
@@ -85,28 +93,44 @@ func load(text []byte) (documents []*yaml.Node, err error) {
 	return nil, err
 }
 
-// syntax converts an error of the library, and adds a hint for the usual causes.
-func syntax(err error, text []byte) *Error {
+// explainSyntaxError converts an error of the library, and adds a hint for the usual causes.
+func explainSyntaxError(err error, text []byte) *Error {
 	var cause *yaml.LoadError
 	if !errors.As(err, &cause) {
-		return &Error{1, 1, "not valid YAML: " + err.Error(), ""}
+		return &Error{Line: 1, Column: 1, Problem: "not valid YAML: " + err.Error(), Hint: ""}
 	}
-	e := &Error{max(1, cause.Mark.Line), max(1, cause.Mark.Column), "not valid YAML: " + cause.Message, ""}
+
+	e := &Error{
+		Line:    max(1, cause.Mark.Line),
+		Column:  max(1, cause.Mark.Column),
+		Problem: "not valid YAML: " + cause.Message,
+		Hint:    "",
+	}
+
 	if cause.Stage == yaml.ReaderStage { // the reader knows no lines
 		at := bytes.IndexFunc(text, isForbiddenControlChar)
-		e.Line = lineAt(text, max(0, at))
+		e.Line = lineNumberAt(text, max(0, at))
 	}
-	if last := lineAt(text, len(bytes.TrimRight(text, "\n"))); e.Line > last && strings.Contains(cause.Message, "node content") {
-		return &Error{last, 1, "not valid YAML: the text ends inside a list or mapping", "close each [ and {"}
+
+	if last := lineNumberAt(text, len(bytes.TrimRight(text, "\n"))); e.Line > last &&
+		strings.Contains(cause.Message, "node content") {
+		return &Error{
+			Line:    last,
+			Column:  1,
+			Problem: "not valid YAML: the text ends inside a list or mapping",
+			Hint:    "close each [ and {",
+		}
 	}
+
 	var previous []byte
 	for range e.Line - 1 {
 		previous, text, _ = bytes.Cut(text, []byte("\n"))
 	}
+
 	line, _, _ := bytes.Cut(text, []byte("\n"))
 	switch {
 	case strings.Contains(cause.Message, "exceeded max depth"):
-		return tooDeep(e.Line, e.Column)
+		return tooDeepError(e.Line, e.Column)
 	case bytes.HasPrefix(bytes.TrimLeft(line, " "), []byte("\t")):
 		e.Hint = "indent with spaces, not with tabs"
 	case bytes.HasPrefix(line, []byte("```")):
@@ -120,12 +144,13 @@ func syntax(err error, text []byte) *Error {
 	case cause.ContextMark.Line > 0 && cause.ContextMark.Line != e.Line:
 		e.Hint = fmt.Sprintf("the value begins in line %d", cause.ContextMark.Line)
 	}
+
 	return e
 }
 
 func isForbiddenControlChar(r rune) bool {
 	isSpace := r == '\t' || r == '\n' || r == '\r'
-	return r < ' ' && !isSpace || r >= 0x7f && r < 0xa0
+	return (r < ' ' && !isSpace) || (r >= 0x7f && r < 0xa0)
 }
 
-func lineAt(text []byte, offset int) int { return 1 + bytes.Count(text[:offset], []byte("\n")) }
+func lineNumberAt(text []byte, offset int) int { return 1 + bytes.Count(text[:offset], []byte("\n")) }

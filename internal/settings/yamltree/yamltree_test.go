@@ -40,6 +40,7 @@ func FuzzParse(f *testing.F) {
 	for text := range mistakes {
 		f.Add([]byte(text))
 	}
+
 	f.Add([]byte(`{"a": [1, 1e999, null, {}]}`))
 	f.Add([]byte("a: *x\nb: &x\n- ? c\n- {d, e: [f:1]}\n- |\n  g"))
 	f.Fuzz(func(t *testing.T, text []byte) {

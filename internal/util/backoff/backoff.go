@@ -1,4 +1,6 @@
-// Package backoff spaces the background retries of ackproxy's own Kafka clients. A fault of the cluster hits all proxies at once, so the delay grows exponentially, and has jitter. A retry on which a record depends does not wait for it. Start with Backoff.
+// Package backoff spaces the background retries of ackproxy's own Kafka clients. A fault of the cluster hits all
+// proxies at once, so the delay grows exponentially, and has jitter. A retry on which a record depends does not wait
+// for it. Start with Backoff.
 package backoff
 
 import (
@@ -13,11 +15,11 @@ const (
 	// Max is the longest delay, before jitter.
 	Max = 30 * time.Second
 
-	shortest = 100 * time.Millisecond
-	// demandDelay limits the attempts that RetryNow causes.
-	demandDelay = time.Second
-	// hurriedDelay is the longest delay during a shutdown, unless Min is longer.
-	hurriedDelay = 500 * time.Millisecond
+	minDelay = 100 * time.Millisecond
+	// retryNowDelay limits the attempts that RetryNow causes.
+	retryNowDelay = time.Second
+	// shutdownDelay is the longest delay during a shutdown, unless Min is longer.
+	shutdownDelay = 500 * time.Millisecond
 	// pollInterval is how soon a waiting retry notices RetryNow or a shutdown.
 	pollInterval = 50 * time.Millisecond
 )
@@ -27,62 +29,62 @@ func Jitter(d time.Duration) time.Duration { return d*4/5 + rand.N(d*2/5+1) }
 
 var exiting atomic.Bool
 
-// HurryAll is SkipBackoff for every Urgency, because the process has been told to exit.
-func HurryAll() { exiting.Store(true) }
+// SkipAllBackoffs is SkipBackoff for every Urgency, because the process has been told to exit.
+func SkipAllBackoffs() { exiting.Store(true) }
 
-// Exiting reports whether HurryAll was called.
+// Exiting reports whether SkipAllBackoffs was called.
 func Exiting() bool { return exiting.Load() }
 
-// Urgency shortens the delays of the Backoffs of one owner. The zero value is ready, and is safe for concurrent use. A nil Urgency
-// ignores RetryNow and SkipBackoff.
+// Urgency shortens the delays of the Backoffs of one owner. The zero value is ready, and is safe for concurrent use. A
+// nil Urgency ignores RetryNow and SkipBackoff.
 type Urgency struct {
 	Parent *Urgency // its RetryNow and SkipBackoff apply here too; may be nil
 
-	demanded atomic.Pointer[time.Time]
-	hurried  atomic.Bool
+	retryNowDeadline atomic.Pointer[time.Time]
+	shuttingDown     atomic.Bool
 }
 
 // RetryNow makes each waiting retry due, but no sooner than a second after its last failure.
-func (u *Urgency) Demand() { u.demandUntil(time.Now()) }
+func (u *Urgency) RetryNow() { u.retryNowUntil(time.Now()) }
 
-// DemandDuring is like RetryNow, and also applies to failures before the deadline of ctx.
-func (u *Urgency) DemandDuring(ctx context.Context) {
-	u.Demand()
+// RetryNowDuring is like RetryNow, and also applies to failures before the deadline of ctx.
+func (u *Urgency) RetryNowDuring(ctx context.Context) {
+	u.RetryNow()
 	if deadline, ok := ctx.Deadline(); ok {
-		u.demandUntil(deadline)
+		u.retryNowUntil(deadline)
 	}
 }
 
-func (u *Urgency) demandUntil(end time.Time) {
+func (u *Urgency) retryNowUntil(end time.Time) {
 	for u != nil {
-		before := u.demanded.Load()
-		if before != nil && before.After(end) || u.demanded.CompareAndSwap(before, &end) {
+		before := u.retryNowDeadline.Load()
+		if (before != nil && before.After(end)) || u.retryNowDeadline.CompareAndSwap(before, &end) {
 			return
 		}
 	}
 }
 
 // SkipBackoff ends all backing off, because the owner is shutting down.
-func (u *Urgency) Hurry() {
+func (u *Urgency) SkipBackoff() {
 	if u != nil {
-		u.hurried.Store(true)
+		u.shuttingDown.Store(true)
 	}
 }
 
-// Hurried reports whether the owner or the process is shutting down.
-func (u *Urgency) Hurried() bool {
-	return Exiting() || u != nil && (u.hurried.Load() || u.Parent.Hurried())
+// SkipsBackoff reports whether the owner or the process is shutting down.
+func (u *Urgency) SkipsBackoff() bool {
+	return Exiting() || (u != nil && (u.shuttingDown.Load() || u.Parent.SkipsBackoff()))
 }
 
-// IsUrgent reports whether a record or a shutdown is waiting: DemandDuring or SkipBackoff applies now.
-func (u *Urgency) IsUrgent() bool { return u.Hurried() || u.demandedSince(time.Now()) }
+// IsUrgent reports whether a record or a shutdown is waiting: RetryNowDuring or SkipBackoff applies now.
+func (u *Urgency) IsUrgent() bool { return u.SkipsBackoff() || u.wasRetryRequestedSince(time.Now()) }
 
-func (u *Urgency) demandedSince(t time.Time) bool {
+func (u *Urgency) wasRetryRequestedSince(t time.Time) bool {
 	if u == nil {
 		return false
 	}
-	demanded := u.demanded.Load()
-	return demanded != nil && !demanded.Before(t) || u.Parent.demandedSince(t)
+	demanded := u.retryNowDeadline.Load()
+	return (demanded != nil && !demanded.Before(t)) || u.Parent.wasRetryRequestedSince(t)
 }
 
 // Backoff says when to retry one operation. The zero value is ready, and is safe for concurrent use.
@@ -90,20 +92,21 @@ type Backoff struct {
 	Min     time.Duration // the first delay, if it is longer than 100 ms
 	Urgency *Urgency      // may be nil
 
-	mu          sync.Mutex
-	first, last time.Time // failures since the last success
-	base, delay time.Duration
+	mu                            sync.Mutex
+	firstFailureAt, lastFailureAt time.Time // failures since the last success
+	base, delay                   time.Duration
 }
 
-// Fail records a failed attempt. The delay doubles, but stays below half of the outage so far, so a short outage is soon over.
+// Fail records a failed attempt. The delay doubles, but stays below half of the outage so far, so a short outage is
+// soon over.
 func (b *Backoff) Fail() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.last = time.Now()
-	if b.first.IsZero() {
-		b.first = b.last
+	b.lastFailureAt = time.Now()
+	if b.firstFailureAt.IsZero() {
+		b.firstFailureAt = b.lastFailureAt
 	}
-	b.base = max(min(2*b.base, b.last.Sub(b.first)/2, Max), b.Min, shortest)
+	b.base = max(min(2*b.base, b.lastFailureAt.Sub(b.firstFailureAt)/2, Max), b.Min, minDelay)
 	b.delay = Jitter(b.base)
 }
 
@@ -111,8 +114,8 @@ func (b *Backoff) Fail() {
 func (b *Backoff) Reset() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.first = time.Time{}
-	b.last = time.Time{}
+	b.firstFailureAt = time.Time{}
+	b.lastFailureAt = time.Time{}
 	b.base = 0
 	b.delay = 0
 }
@@ -129,13 +132,13 @@ func (b *Backoff) Due() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	delay := b.delay
-	if b.Urgency.demandedSince(b.last) {
-		delay = min(delay, demandDelay)
+	if b.Urgency.wasRetryRequestedSince(b.lastFailureAt) {
+		delay = min(delay, retryNowDelay)
 	}
-	if b.Urgency.Hurried() {
-		delay = min(delay, max(b.Min, hurriedDelay))
+	if b.Urgency.SkipsBackoff() {
+		delay = min(delay, max(b.Min, shutdownDelay))
 	}
-	return time.Since(b.last) >= delay
+	return time.Since(b.lastFailureAt) >= delay
 }
 
 // Wait returns when the next attempt is due, or with the error of ctx.

@@ -13,15 +13,15 @@ func TestAttemptsPerMinute(t *testing.T) {
 		least, most int
 	}{
 		"in the background":    {func(*Urgency) {}, 2, 3},
-		"with constant demand": {(*Urgency).Demand, 60, 60},
+		"with constant demand": {(*Urgency).RetryNow, 60, 60},
 		"during the budget of one record": {func(u *Urgency) {
-			if u.demanded.Load() == nil {
+			if u.retryNowDeadline.Load() == nil {
 				budget, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 				defer cancel()
-				u.DemandDuring(budget)
+				u.RetryNowDuring(budget)
 			}
 		}, 13, 14},
-		"during a shutdown": {(*Urgency).Hurry, 120, 120},
+		"during a shutdown": {(*Urgency).SkipBackoff, 120, 120},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			b := Backoff{Urgency: new(Urgency)}
@@ -33,14 +33,16 @@ func TestAttemptsPerMinute(t *testing.T) {
 				}
 				return attempts
 			}
+
 			failForAMinute(func(*Urgency) {})
 			if n := failForAMinute(c.urge); n < c.least || n > c.most {
 				t.Errorf("%s: %d attempts in the second minute, want %d to %d", name, n, c.least, c.most)
 			}
+
 			b.Reset()
 			b.Fail()
-			if b.Delay() != shortest {
-				t.Errorf("%s: a new outage begins with %v, want %v", name, b.Delay(), shortest)
+			if b.Delay() != minDelay {
+				t.Errorf("%s: a new outage begins with %v, want %v", name, b.Delay(), minDelay)
 			}
 		})
 	}

@@ -28,6 +28,7 @@ func Acquire(dir string, access int) (*Lock, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
 	}
+
 	lock := flock.New(filepath.Join(dir, File), flock.SetFlag(os.O_CREATE|access), flock.SetPermissions(0o600))
 	locked, err := lock.TryLock()
 	if err != nil {
@@ -36,6 +37,7 @@ func Acquire(dir string, access int) (*Lock, error) {
 	if !locked {
 		return nil, ErrLocked
 	}
+
 	info, err := lock.Stat()
 	if err != nil {
 		return nil, errors.Join(err, lock.Unlock())

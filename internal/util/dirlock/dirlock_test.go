@@ -21,11 +21,13 @@ func TestOneHolderAtATime(t *testing.T) {
 	os.RemoveAll(dir)
 	second, err := Acquire(dir, os.O_RDONLY)
 	if err != nil || first.InPlace() || !second.InPlace() {
-		t.Fatalf("Acquire after the directory was removed: got %v, first lock in place %v, want only the second in place", err, first.InPlace())
+		t.Fatalf("Acquire after the directory was removed: got %v, first lock in place %v, want only the second in place",
+			err, first.InPlace())
 	}
 	if err := errors.Join(first.Close(), second.Close()); err != nil {
 		t.Fatal(err)
 	}
+
 	third, err := Acquire(dir, os.O_RDWR)
 	if err != nil {
 		t.Fatalf("Acquire after Close failed: %v", err)

@@ -10,10 +10,12 @@ import (
 type integer interface{ int | int64 | uint64 }
 
 // Count returns a number with its noun, as in "1 record" and "1200 batches".
-func Count[N integer](n N, noun string) string { return fmt.Sprint(n, " ", inflect(n, noun)) }
+func Count[N integer](n N, noun string) string { return fmt.Sprint(n, " ", singularOrPlural(n, noun)) }
 
 // GroupedCount is like Count, with commas between the thousands, as in "1,200 batches".
-func GroupedCount(n int64, noun string) string { return GroupDigits(n) + " " + inflect(n, noun) }
+func GroupedCount(n int64, noun string) string {
+	return GroupDigits(n) + " " + singularOrPlural(n, noun)
+}
 
 // GroupDigits returns a number with commas between the thousands.
 func GroupDigits(n int64) string {
@@ -32,8 +34,9 @@ func OneOrMany[N integer](n N, one, many string) string {
 	return many
 }
 
-// inflect returns the singular or the plural of a noun. It knows only the endings that ackproxy's messages have.
-func inflect[N integer](n N, noun string) string {
+// singularOrPlural returns the singular or the plural of a noun. It knows only the endings that ackproxy's messages
+// have.
+func singularOrPlural[N integer](n N, noun string) string {
 	switch {
 	case n == 1:
 		return noun

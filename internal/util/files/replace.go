@@ -6,21 +6,23 @@ import (
 	"path/filepath"
 )
 
-// Replace writes a file that only its owner can read, and creates its folder. After a crash, the file has its old content or
-// its new one.
+// Replace writes a file that only its owner can read, and creates its folder. After a crash, the file has its old
+// content or its new one.
 func Replace(path string, content []byte) error {
 	dir := filepath.Dir(path)
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}
-	draft, err := os.CreateTemp(dir, "."+filepath.Base(path)+"-*")
+
+	tmp, err := os.CreateTemp(dir, "."+filepath.Base(path)+"-*")
 	if err != nil {
 		return err
 	}
-	defer os.Remove(draft.Name())
-	_, err = draft.Write(content)
-	if err = errors.Join(err, draft.Sync(), draft.Close()); err != nil {
+	defer os.Remove(tmp.Name())
+
+	_, err = tmp.Write(content)
+	if err = errors.Join(err, tmp.Sync(), tmp.Close()); err != nil {
 		return err
 	}
-	return os.Rename(draft.Name(), path)
+	return os.Rename(tmp.Name(), path)
 }

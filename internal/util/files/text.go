@@ -33,18 +33,19 @@ func ReadAllText(r io.Reader) ([]byte, error) {
 // Text converts a saved text to UTF-8 with \n as line end. It removes byte order marks at the start of any line, since
 // cat leaves them there. Bytes that are not valid UTF-8 stay. The result may share memory with b.
 func Text(b []byte) []byte {
-	if e := wideEncoding(b); e != nil {
+	if e := detectUTF16Or32(b); e != nil {
 		b, _ = e.NewDecoder().Bytes(b) // the decoders replace what they cannot read
 	}
-	b = replace(replace(b, "\r\r\n", "\n"), "\r\n", "\n") // the first is the result of converting a file twice
+	// the first is the result of converting a file twice
+	b = replaceAllIfPresent(replaceAllIfPresent(b, "\r\r\n", "\n"), "\r\n", "\n")
 	if bytes.IndexByte(b, '\n') < 0 {
-		b = replace(b, "\r", "\n")
+		b = replaceAllIfPresent(b, "\r", "\n")
 	}
-	return replace(bytes.TrimPrefix(b, []byte(byteOrderMark)), "\n"+byteOrderMark, "\n")
+	return replaceAllIfPresent(bytes.TrimPrefix(b, []byte(byteOrderMark)), "\n"+byteOrderMark, "\n")
 }
 
-// replace makes no copy if there is nothing to replace.
-func replace(b []byte, old, with string) []byte {
+// replaceAllIfPresent makes no copy if there is nothing to replace.
+func replaceAllIfPresent(b []byte, old, with string) []byte {
 	if !bytes.Contains(b, []byte(old)) {
 		return b
 	}
@@ -60,12 +61,13 @@ func NewTextReader(r io.Reader) io.Reader {
 	if err != nil {
 		r = io.MultiReader(io.LimitReader(in, int64(len(head))), failedReader{err})
 	}
-	if e := wideEncoding(head); e != nil {
+	if e := detectUTF16Or32(head); e != nil {
 		return e.NewDecoder().Reader(r)
 	}
 	if bytes.HasPrefix(head, []byte(byteOrderMark)) {
 		_, _ = io.CopyN(io.Discard, r, int64(len(byteOrderMark))) // the bytes are in the buffer
 	}
+
 	return r
 }
 
@@ -73,11 +75,11 @@ type failedReader struct{ err error }
 
 func (f failedReader) Read([]byte) (int, error) { return 0, f.err }
 
-// Wide reports whether a text that begins with these four bytes is in UTF-16 or UTF-32.
-func Wide(head []byte) bool { return wideEncoding(head) != nil }
+// IsUTF16Or32 reports whether a text that begins with these four bytes is in UTF-16 or UTF-32.
+func IsUTF16Or32(head []byte) bool { return detectUTF16Or32(head) != nil }
 
-// wideEncoding recognizes UTF-16 and UTF-32 by the byte order mark, and UTF-16 also by two ASCII characters.
-func wideEncoding(b []byte) encoding.Encoding {
+// detectUTF16Or32 recognizes UTF-16 and UTF-32 by the byte order mark, and UTF-16 also by two ASCII characters.
+func detectUTF16Or32(b []byte) encoding.Encoding {
 	has := func(prefix string) bool { return bytes.HasPrefix(b, []byte(prefix)) }
 	ascii := func(low, high int) bool { return len(b) >= 4 && b[high] == 0 && b[low] >= '\t' && b[low] <= '~' }
 	switch {
@@ -91,12 +93,12 @@ func wideEncoding(b []byte) encoding.Encoding {
 	return nil
 }
 
-// Decode converts a saved text to UTF-8, and changes nothing else. The function converts back, so that an edit leaves all
-// other bytes as they were.
+// Decode converts a saved text to UTF-8, and changes nothing else. The function converts back, so that an edit leaves
+// all other bytes as they were.
 func Decode(b []byte) (text []byte, encode func([]byte) []byte) {
 	var e encoding.Encoding
 	switch has := func(prefix string) bool { return bytes.HasPrefix(b, []byte(prefix)) }; {
-	case !Wide(b):
+	case !IsUTF16Or32(b):
 		return b, func(text []byte) []byte { return text }
 	case has("\xff\xfe\x00\x00"):
 		e = utf32.UTF32(utf32.LittleEndian, utf32.IgnoreBOM)
@@ -107,6 +109,7 @@ func Decode(b []byte) (text []byte, encode func([]byte) []byte) {
 	default:
 		e = unicode.UTF16(unicode.LittleEndian, unicode.IgnoreBOM)
 	}
+
 	text, _ = e.NewDecoder().Bytes(b) // both directions replace what they cannot read
 	return text, func(text []byte) []byte {
 		wide, _ := e.NewEncoder().Bytes(text)

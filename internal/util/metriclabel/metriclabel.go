@@ -26,6 +26,7 @@ func Of(name string) string {
 	case len(name) > maxBytes:
 		name = name[:maxBytes]
 	}
+
 	return strings.Map(func(r rune) rune {
 		if !unicode.IsPrint(r) {
 			return utf8.RuneError

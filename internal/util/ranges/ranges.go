@@ -1,4 +1,5 @@
-// Package ranges has sets and maps of offsets and sequence numbers, stored as ranges. A range includes both of its ends. Start with Map.
+// Package ranges has sets and maps of offsets and sequence numbers, stored as ranges. A range includes both of its
+// ends. Start with Map.
 package ranges
 
 import (
@@ -11,8 +12,8 @@ import (
 // Max is the highest number that a Map takes, so that last+1 cannot overflow.
 const Max = math.MaxInt64 - 1
 
-// chunkRuns is the most runs in a chunk, which bounds the cost of an edit in the middle.
-const chunkRuns = 256
+// maxRunsPerChunk is the most runs in a chunk, which bounds the cost of an edit in the middle.
+const maxRunsPerChunk = 256
 
 // Run gives the numbers first to last, both included, a value.
 type Run[V comparable] struct {
@@ -35,8 +36,9 @@ type Set = Map[bool]
 // Len returns the number of runs, which is what takes memory.
 func (m *Map[V]) Len() int { return m.runs }
 
-// locate returns the position of the first run that ends at n or later. If there is none, that is the end of the last chunk. The map must not be empty.
-func (m *Map[V]) locate(n int64) (chunk, index int) {
+// findRunAtOrAfter returns the position of the first run that ends at n or later. If there is none, that is the end of
+// the last chunk. The map must not be empty.
+func (m *Map[V]) findRunAtOrAfter(n int64) (chunk, index int) {
 	chunk = sort.Search(len(m.chunks)-1, func(i int) bool {
 		runs := m.chunks[i]
 		return runs[len(runs)-1].Last >= n
@@ -51,15 +53,18 @@ func (m *Map[V]) At(first, last int64) Run[V] {
 	if len(m.chunks) == 0 {
 		return found
 	}
-	chunk, index := m.locate(first)
+
+	chunk, index := m.findRunAtOrAfter(first)
 	if index == len(m.chunks[chunk]) {
 		return found
 	}
+
 	next := m.chunks[chunk][index]
 	if next.First > first {
 		found.Last = min(last, next.First-1)
 		return found
 	}
+
 	found.Last = min(last, next.Last)
 	found.Value = next.Value
 	return found
@@ -97,20 +102,21 @@ func (m *Map[V]) Set(first, last int64, value V) (grown int) {
 	before := m.runs
 	for old := range m.Within(first, last) {
 		if old.Value != value {
-			m.replace(Run[V]{old.First, old.Last, value})
+			m.overwriteRun(Run[V]{First: old.First, Last: old.Last, Value: value})
 		}
 	}
 	return m.runs - before
 }
 
-// replace stores a run that lies within one run of the map, or between two.
-func (m *Map[V]) replace(r Run[V]) {
+// overwriteRun stores a run that lies within one run of the map, or between two.
+func (m *Map[V]) overwriteRun(r Run[V]) {
 	if len(m.chunks) == 0 {
 		m.chunks = [][]Run[V]{{r}}
 		m.runs = 1
 		return
 	}
-	chunk, index := m.locate(r.First)
+
+	chunk, index := m.findRunAtOrAfter(r.First)
 	runs := m.chunks[chunk]
 	end := index
 	var buffer [3]Run[V]
@@ -119,40 +125,44 @@ func (m *Map[V]) replace(r Run[V]) {
 		old := runs[index]
 		end++
 		if old.First < r.First {
-			with = append(buffer[:0], Run[V]{old.First, r.First - 1, old.Value}, r)
+			with = append(buffer[:0], Run[V]{First: old.First, Last: r.First - 1, Value: old.Value}, r)
 		}
 		if old.Last > r.Last {
-			with = append(with, Run[V]{r.Last + 1, old.Last, old.Value})
+			with = append(with, Run[V]{First: r.Last + 1, Last: old.Last, Value: old.Value})
 		}
 	}
+
 	m.chunks[chunk] = slices.Replace(runs, index, end, with...)
 	m.runs += len(with) - (end - index)
-	if len(m.chunks[chunk]) > chunkRuns {
-		m.split(chunk)
+	if len(m.chunks[chunk]) > maxRunsPerChunk {
+		m.splitChunk(chunk)
 	}
+
 	var zero V
 	if r.Value == zero {
-		m.remove(m.locate(r.First))
+		m.removeRun(m.findRunAtOrAfter(r.First))
 		return
 	}
-	m.joinAt(r.Last + 1)
-	m.joinAt(r.First)
+
+	m.mergeEqualRunsAt(r.Last + 1)
+	m.mergeEqualRunsAt(r.First)
 }
 
-// split halves a chunk. Both halves are copied, so that neither keeps room that it may never use.
-func (m *Map[V]) split(chunk int) {
+// splitChunk halves a chunk. Both halves are copied, so that neither keeps room that it may never use.
+func (m *Map[V]) splitChunk(chunk int) {
 	runs := m.chunks[chunk]
 	half := len(runs) / 2
 	m.chunks[chunk] = slices.Clone(runs[:half])
 	m.chunks = slices.Insert(m.chunks, chunk+1, slices.Clone(runs[half:]))
 }
 
-// joinAt joins the run that ends before n with the one that begins at n, if their values are equal.
-func (m *Map[V]) joinAt(n int64) {
-	chunk, index := m.locate(n - 1)
+// mergeEqualRunsAt joins the run that ends before n with the one that begins at n, if their values are equal.
+func (m *Map[V]) mergeEqualRunsAt(n int64) {
+	chunk, index := m.findRunAtOrAfter(n - 1)
 	if index == len(m.chunks[chunk]) {
 		return
 	}
+
 	left := &m.chunks[chunk][index]
 	index++
 	if index == len(m.chunks[chunk]) {
@@ -162,15 +172,17 @@ func (m *Map[V]) joinAt(n int64) {
 	if left.Last != n-1 || chunk == len(m.chunks) {
 		return
 	}
+
 	right := m.chunks[chunk][index]
 	if right.First != n || right.Value != left.Value {
 		return
 	}
+
 	left.Last = right.Last
-	m.remove(chunk, index)
+	m.removeRun(chunk, index)
 }
 
-func (m *Map[V]) remove(chunk, index int) {
+func (m *Map[V]) removeRun(chunk, index int) {
 	m.runs--
 	runs := slices.Delete(m.chunks[chunk], index, index+1)
 	switch {
@@ -198,5 +210,6 @@ func (m *Map[V]) DropLowerHalf() (keptFrom int64) {
 		m.chunks[0] = nil
 		m.chunks = m.chunks[1:]
 	}
+
 	return keptFrom
 }

@@ -14,14 +14,17 @@ func TestMap(t *testing.T) {
 		if i > 5000 {
 			length = rng.IntN(100)
 		}
+
 		last, value := min(first+length, len(plain)-1), rng.IntN(3)
 		m.Set(int64(first), int64(last), value)
 		for n := first; n <= last; n++ {
 			plain[n] = value
 		}
+
 		if i%200 != 0 {
 			continue
 		}
+
 		runs := 0
 		for n, want := range plain {
 			if got := m.At(int64(n), int64(n)).Value; got != want {
@@ -31,6 +34,7 @@ func TestMap(t *testing.T) {
 				runs++
 			}
 		}
+
 		if m.Len() != runs {
 			t.Fatalf("step %d: %d runs, and not %d", i, m.Len(), runs)
 		}

@@ -4,11 +4,19 @@ import "testing"
 
 func TestFeatures(t *testing.T) {
 	for version, want := range map[string]struct{ has, lacks bool }{
-		"0.8.0": {lacks: true}, "0.8.3": {lacks: true}, "0.9.0": {has: true}, "v0.9.1-rc1": {has: true}, "0.10.0": {has: true}, "1.0.0": {has: true},
-		"0.9.0-rc1": {}, "dev": {}, "": {},
+		"0.8.0":      {lacks: true},
+		"0.8.3":      {lacks: true},
+		"0.9.0":      {has: true},
+		"v0.9.1-rc1": {has: true},
+		"0.10.0":     {has: true},
+		"1.0.0":      {has: true},
+		"0.9.0-rc1":  {},
+		"dev":        {},
+		"":           {},
 	} {
-		if r := Of(version); r.Has(Pacing) != want.has || r.Lacks(Pacing) != want.lacks {
-			t.Errorf("%q has the feature: %v, and lacks it: %v; want %+v", version, r.Has(Pacing), r.Lacks(Pacing), want)
+		if r := Parse(version); r.Has(Pacing) != want.has || r.Lacks(Pacing) != want.lacks {
+			t.Errorf("%q has the feature: %v, and lacks it: %v; want %+v",
+				version, r.Has(Pacing), r.Lacks(Pacing), want)
 		}
 	}
 }

@@ -1,5 +1,5 @@
-// Package tick aligns the periodic work of the process, so that it shares one wake-up. At low rates, waking costs more CPU time than
-// the work does.
+// Package tick aligns the periodic work of the process, so that it shares one wake-up. At low rates, waking costs more
+// CPU time than the work does.
 package tick
 
 import "time"
@@ -8,15 +8,15 @@ import "time"
 var start = time.Now()
 
 // Until returns the time until the age of the process is next a multiple of a period.
-func Until(period time.Duration) time.Duration { return until(time.Now(), period) }
+func Until(period time.Duration) time.Duration { return timeToNextTick(time.Now(), period) }
 
 // Next returns that moment.
 func Next(period time.Duration) time.Time {
 	now := time.Now()
-	return now.Add(until(now, period))
+	return now.Add(timeToNextTick(now, period))
 }
 
-func until(now time.Time, period time.Duration) time.Duration {
+func timeToNextTick(now time.Time, period time.Duration) time.Duration {
 	age := now.Sub(start)
 	if age < 0 { // the fake clock of a test
 		return period

@@ -46,7 +46,7 @@ func clampAPIVersions(resp *kmsg.ApiVersionsResponse, offer func(key, highest in
 			k.MaxVersion = highest
 			changed = true
 		}
-		if apiversions.Empty(k) {
+		if apiversions.HasNoVersions(k) {
 			changed = true
 			continue
 		}

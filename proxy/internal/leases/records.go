@@ -38,7 +38,7 @@ func copyBatchesForSpans(spans []span, records []byte, maxBytes int64) *recordBl
 	}
 
 	var memory *block
-	kept := batch.Keep(records, isHeld, func(size int) []byte {
+	kept := batch.CopyWanted(records, isHeld, func(size int) []byte {
 		memory = newBlock(size, maxBytes-blobOverhead)
 		return memory.bytes
 	})
@@ -47,7 +47,7 @@ func copyBatchesForSpans(spans []span, records []byte, maxBytes int64) *recordBl
 	}
 
 	memory.bytes = kept
-	b := &recordBlob{block: memory, coveredUpTo: batch.Covered(records), size: int64(cap(kept)) + blobOverhead}
+	b := &recordBlob{block: memory, coveredUpTo: batch.ReadableEndOffset(records), size: int64(cap(kept)) + blobOverhead}
 	if b.size > maxBytes {
 		return nil
 	}
@@ -80,7 +80,7 @@ func (m *Member) Record(topic codec.UUID, partition int32, offset int64) (policy
 	defer m.connection.unpinBlob(b)
 	r, err := set.Record(offset, func(bytes int) bool { return m.connection.reserveDecompressedBytes(b, int64(bytes)) })
 	if errors.Is(err, policy.ErrNotKept) && offset < b.coveredUpTo { // a transaction marker, or a gap between batches
-		err = fmt.Errorf("%w: %w", err, batch.ErrNone)
+		err = fmt.Errorf("%w: %w", err, batch.ErrNoRecord)
 	}
 	cloneRecordData(&r)
 	return r, err

@@ -123,7 +123,7 @@ func spansToRanges(spans []span) []offsetRange {
 
 // markDenseSpans marks the spans that have a record at each offset, as far as the batch headers show it.
 func markDenseSpans(spans []span, records []byte) {
-	for first, last := range batch.Dense(records) {
+	for first, last := range batch.GaplessRanges(records) {
 		for i := firstSpanAtOrAfter(spans, first); i < len(spans) && spans[i].last <= last; i++ {
 			spans[i].dense = spans[i].first >= first
 		}

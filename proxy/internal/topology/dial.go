@@ -43,7 +43,7 @@ func (t *Topology) Dial(r *Route, principal *policy.Principal) (broker net.Conn,
 
 	hungUp := make(chan string, len(slices.Concat(choices...)))
 	dialAny := func(ctx context.Context, addrs []string) (brokerConn, error) {
-		return failover.First(ctx, t.Monitor.Order(addrs), failover.HedgeDelay,
+		return failover.First(ctx, t.Monitor.OrderByHealth(addrs), failover.HedgeDelay,
 			func(ctx context.Context, addr string) (brokerConn, error) {
 				l, err := t.dialBroker(ctx, addr, principal, probe)
 				if errors.Is(err, errHangsUp) && slices.Contains(choices[0], addr) {
@@ -163,7 +163,7 @@ func (t *Topology) probeNow(ctx context.Context, addr string) error {
 	}
 	defer c.Close()
 
-	ctx, cancel := context.WithTimeout(ctx, failover.AnswerTimeout)
+	ctx, cancel := context.WithTimeout(ctx, failover.SlowResponseTimeout)
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { c.Close() })()
 
@@ -234,7 +234,7 @@ func (t *Topology) connectAsPrincipal(ctx context.Context, addr string, principa
 }
 
 func (t *Topology) handshakeError(addr string, err error) error {
-	if failover.IsSilence(err) {
+	if failover.IsNoResponse(err) {
 		return fmt.Errorf("TLS handshake failed with %s: it %w", addr, failover.ErrUnreachable)
 	}
 	return fmt.Errorf("TLS handshake failed with %s: %s", addr, certs.ExplainUpstream(t.cfg.BrokerTLS, err))

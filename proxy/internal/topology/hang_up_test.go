@@ -47,7 +47,7 @@ func TestFrozenBrokerDoesNotHoldUpOneThatMindsTheProbe(t *testing.T) {
 	}
 	defer s.stop()
 
-	probeTime, cancel := context.WithTimeout(t.Context(), failover.AnswerTimeout)
+	probeTime, cancel := context.WithTimeout(t.Context(), failover.SlowResponseTimeout)
 	defer cancel()
 
 	c, addr, err := s.Dial(s.Route(BootstrapNode), &policy.Principal{})

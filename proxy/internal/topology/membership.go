@@ -81,7 +81,7 @@ func (t *Topology) NeedsClusterCheck(r *Route, addr string) bool {
 	case r.Node == BootstrapNode || n.foreign[addr] || !n.absentSince[r.Node].IsZero():
 		return true
 	}
-	return !n.isConfigured(r.Node) && time.Since(n.listedAt[addr]) > failover.ListingLasts
+	return !n.isConfigured(r.Node) && time.Since(n.listedAt[addr]) > failover.MetadataTTL
 }
 
 // InvalidateAddress records that the broker at an address may have gone, so that the next one there is checked.

@@ -43,7 +43,7 @@ func (a *App) limitOn(group string) proxystatus.Limit {
 	for _, p := range a.rules {
 		all = p.LimitsOn(all, group)
 	}
-	for _, limit := range []proxystatus.Limit{proxystatus.Paused, proxystatus.TakeOut, proxystatus.Rate} {
+	for _, limit := range []proxystatus.Limit{proxystatus.Paused, proxystatus.MemberRemoval, proxystatus.Rate} {
 		if slices.Contains(all, limit) {
 			return limit
 		}

@@ -53,7 +53,7 @@ func (n *Network) UnmarshalText(b []byte) error {
 		p, err = a.Prefix(a.BitLen())
 	}
 	if err != nil {
-		return settings.Bad("write one network or address in each entry, as in [10.0.0.0/24, 10.1.0.7]", "%q is not a network", text)
+		return settings.InvalidValuef("write one network or address in each entry, as in [10.0.0.0/24, 10.1.0.7]", "%q is not a network", text)
 	}
 	if p = p.Masked(); p.Addr().Is4In6() { // the proxy compares IPv4 addresses in their short form
 		p = netip.PrefixFrom(p.Addr().Unmap(), p.Bits()-96)
@@ -73,7 +73,7 @@ const maxDomain = 253 - len("broker-2147483647.")
 func (d *Domain) UnmarshalText(b []byte) error {
 	text := strings.Trim(strings.TrimPrefix(strings.ToLower(strings.TrimSpace(string(b))), "*."), ".")
 	if text != "" && (len(text) > maxDomain || !domainName.MatchString(text+".") || net.ParseIP(text) != nil) {
-		return settings.Bad("write a DNS name in ASCII, without port or scheme, as in kafka.example.com", "%q is not a domain", b)
+		return settings.InvalidValuef("write a DNS name in ASCII, without port or scheme, as in kafka.example.com", "%q is not a domain", b)
 	}
 	*d = Domain(text)
 	return nil

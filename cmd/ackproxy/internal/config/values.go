@@ -34,7 +34,7 @@ func (a *AdminAddr) UnmarshalText(b []byte) error {
 	if text != string(AdminNone) {
 		if _, err := settings.SplitHostPort(text, 0); err != nil {
 			problem, hint := settings.Explain(err)
-			return settings.Bad(hint+", or none", "%s", problem)
+			return settings.InvalidValuef(hint+", or none", "%s", problem)
 		}
 	}
 	*a = AdminAddr(text)
@@ -50,11 +50,11 @@ func (h *Host) UnmarshalText(b []byte) error {
 	ip := net.ParseIP(text)
 	switch {
 	case text == "":
-		return settings.Bad("write the name or address that clients use", "the host is empty")
+		return settings.InvalidValuef("write the name or address that clients use", "the host is empty")
 	case ip != nil && ip.IsUnspecified():
-		return settings.Bad("write the name or address that clients use", "%s is not an address that clients can connect to", text)
+		return settings.InvalidValuef("write the name or address that clients use", "%s is not an address that clients can connect to", text)
 	case ip == nil && strings.ContainsAny(text, ":/ \t,;@[]$"):
-		return settings.Bad("write a host name or an address, without port or scheme", "%q is not a host", text)
+		return settings.InvalidValuef("write a host name or an address, without port or scheme", "%q is not a host", text)
 	}
 	*h = Host(text)
 	return nil
@@ -71,10 +71,10 @@ func (p *Pattern) UnmarshalText(b []byte) error {
 		return nil
 	}
 	if !strings.Contains(text, "{id}") {
-		return settings.Bad("write it as in kafka-{id}:9092", "the pattern %q has no {id}", text)
+		return settings.InvalidValuef("write it as in kafka-{id}:9092", "the pattern %q has no {id}", text)
 	}
 	if new(settings.HostPort).UnmarshalText([]byte(strings.ReplaceAll(text, "{id}", "1"))) != nil {
-		return settings.Bad("write it as in kafka-{id}:9092", "the pattern %q does not make host:port", text)
+		return settings.InvalidValuef("write it as in kafka-{id}:9092", "the pattern %q does not make host:port", text)
 	}
 	*p = Pattern(text)
 	return nil
@@ -88,9 +88,9 @@ func (k *APIKey) UnmarshalText(b []byte) error {
 	n, err := strconv.ParseInt(strings.TrimSpace(string(b)), 10, 16)
 	switch {
 	case err != nil:
-		return settings.Bad("write 80 to 32767", "%q is not an API key", b)
+		return settings.InvalidValuef("write 80 to 32767", "%q is not an API key", b)
 	case n < int64(codec.KeyAddRaftVoter):
-		return settings.Bad("write 80, or the key that your build of Kafka uses, as 95", "the key %d is %s", n, codec.Name(int16(n)))
+		return settings.InvalidValuef("write 80, or the key that your build of Kafka uses, as 95", "the key %d is %s", n, codec.Name(int16(n)))
 	}
 	*k = APIKey(n)
 	return nil

@@ -129,7 +129,7 @@ func checkPolicy(p *config.Policy) error {
 	}
 	var all []error
 	for _, m := range config.Mistakes(err) {
-		all = append(all, settings.Below("config", m))
+		all = append(all, settings.PrefixErrorKey("config", m))
 	}
 	return errors.Join(all...)
 }

@@ -59,16 +59,16 @@ func (c *brokerClock) unchangedSince(end heartbeatsEnd, moment time.Time) time.T
 func (t *Topic) estimateBrokerTime(
 	ctx context.Context,
 	index *snapshot,
-	described, newest time.Time,
+	describedAt, newest time.Time,
 ) (now time.Time, alive bool, err error) {
 	const pollEvery = 200 * time.Millisecond
-	if t.clock.isHeartbeatRecent(newest, described) {
+	if t.clock.isHeartbeatRecent(newest, describedAt) {
 		return newest, true, nil
 	}
 
 	p := audittopic.HeartbeatPartition(index.partitionCount())
 	end := index.end[p]
-	since := t.clock.unchangedSince(heartbeatsEnd{index: index.id, offset: end}, described)
+	since := t.clock.unchangedSince(heartbeatsEnd{index: index.id, offset: end}, describedAt)
 	for {
 		waited := time.Since(since)
 		current := *index

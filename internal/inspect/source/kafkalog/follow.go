@@ -393,7 +393,7 @@ func (f *follower) describeTopicOnce(ctx context.Context, name string) (*kafkare
 	} else if err != nil {
 		return nil, audittopic.Explain(err, "Read", name)
 	}
-	return kafkaread.TopicOf(name, found), nil
+	return kafkaread.TopicFromMetadata(name, found), nil
 }
 
 // followIndex begins to read the heartbeats, or begins again if they are in another place now.

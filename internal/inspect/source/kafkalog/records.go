@@ -31,7 +31,7 @@ func (t *Topic) Records(ctx context.Context, since time.Time, visit func(*kgo.Re
 		return Visited{}, err
 	}
 
-	v := Visited{TopicID: audittopic.ID(snap.id)}
+	v := Visited{TopicID: audittopic.FormatTopicID(snap.id)}
 	var cursors []*cursor // all at once, so that the progress has its total
 	for p := range snap.partitionCount() {
 		v.Older += max(first[p]-snap.start[p], 0)

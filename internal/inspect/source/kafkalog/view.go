@@ -191,7 +191,7 @@ func (v *View) readMergedByTime(ctx context.Context, first, end []int64, visit f
 		c.records = c.records[1:]
 
 		r.Value = bytes.TrimSpace(r.Value)
-		if r.Offset < v.digestsEnd[r.Partition] || !auditdigest.In(r.Value) {
+		if r.Offset < v.digestsEnd[r.Partition] || !auditdigest.HasDigest(r.Value) {
 			if err := visit(r); err != nil {
 				return err
 			}

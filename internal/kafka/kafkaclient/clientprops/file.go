@@ -1,4 +1,5 @@
-// Package clientprops reads the connection settings in a Kafka client's properties file, with the keys of Java or of librdkafka. It ignores all other keys. No message contains a value that could be a secret. Start with Parse and File.
+// Package clientprops reads the connection settings in a Kafka client's properties file, with the keys of Java or of
+// librdkafka. It ignores all other keys. No message contains a value that could be a secret. Start with Parse and File.
 package clientprops
 
 import (
@@ -17,10 +18,12 @@ type File struct {
 	SASL          *SASL // nil: no SASL, or the configuration overrides it
 }
 
-// Overrides says which settings the YAML configuration has. The file's keys for them are not read, so they cannot be mistakes.
+// Overrides says which settings the YAML configuration has. The file's keys for them are not read, so they cannot be
+// mistakes.
 type Overrides struct{ SASL, CA, Certificate, ServerName bool }
 
-// Parse reads the content of the file at path. It opens no trust store or key store. The File is usable only without mistakes.
+// Parse reads the content of the file at path. It opens no trust store or key store. The File is usable only without
+// mistakes.
 func Parse(path string, data []byte, overrides Overrides) (file *File, mistakes, warnings []*settings.Mistake) {
 	r := newReader(path, data, overrides)
 	file = &File{Path: path}
@@ -28,24 +31,27 @@ func Parse(path string, data []byte, overrides Overrides) (file *File, mistakes,
 		return file, r.mistakes, nil
 	}
 	if len(r.properties) == 0 {
-		r.warn("", "the file has no connection settings", "write keys such as bootstrap.servers and security.protocol, without a prefix")
+		r.addWarning("", "the file has no connection settings",
+			"write keys such as bootstrap.servers and security.protocol, without a prefix")
 	}
-	file.Bootstrap, file.BootstrapLine = r.bootstrap()
-	usesTLS, usesSASL := r.protocol()
+
+	file.Bootstrap, file.BootstrapLine = r.readBootstrapServers()
+	usesTLS, usesSASL := r.readSecurityProtocol()
 	if usesTLS {
-		file.TLS = r.tls()
+		file.TLS = r.readTLS()
 	}
 	if usesSASL && overrides.SASL {
-		r.warn(keyProtocol, "the file's SASL settings are not used, because kafka_client.sasl overrides them", "")
+		r.addWarning(keyProtocol, "the file's SASL settings are not used, because kafka_client.sasl overrides them", "")
 	} else if usesSASL {
-		file.SASL = r.sasl()
+		file.SASL = r.readSASL()
 	}
+
 	return file, r.mistakes, r.warnings
 }
 
 // Bootstrap returns only the brokers in the content of a file.
 func Bootstrap(data []byte) []string {
-	addresses, _ := newReader("", data, Overrides{}).bootstrap()
+	addresses, _ := newReader("", data, Overrides{}).readBootstrapServers()
 	return addresses
 }
 
@@ -58,11 +64,11 @@ type reader struct {
 
 func newReader(path string, data []byte, overrides Overrides) *reader {
 	r := &reader{path: path, overrides: overrides, properties: map[string]property{}}
-	r.parse(data)
+	r.parseProperties(data)
 	return r
 }
 
-func (r *reader) mistake(key, problem, hint string) *settings.Mistake {
+func (r *reader) newErrorAtKey(key, problem, hint string) *settings.Mistake {
 	m := new(settings.Mistake)
 	m.Key = key
 	m.Problem = problem
@@ -72,28 +78,29 @@ func (r *reader) mistake(key, problem, hint string) *settings.Mistake {
 	return m
 }
 
-// fail keeps only the first mistake of a key, because later ones follow from it.
-func (r *reader) fail(key, problem, hint string) {
+// addError keeps only the first mistake of a key, because later ones follow from it.
+func (r *reader) addError(key, problem, hint string) {
 	if !slices.ContainsFunc(r.mistakes, func(m *settings.Mistake) bool { return m.Key == key }) {
-		r.mistakes = append(r.mistakes, r.mistake(key, problem, hint))
+		r.mistakes = append(r.mistakes, r.newErrorAtKey(key, problem, hint))
 	}
 }
 
-func (r *reader) warn(key, problem, hint string) {
-	r.warnings = append(r.warnings, r.mistake(key, problem, hint))
+func (r *reader) addWarning(key, problem, hint string) {
+	r.warnings = append(r.warnings, r.newErrorAtKey(key, problem, hint))
 }
 
-// get returns the value of a key. Without config.providers, Kafka takes ${...} for ordinary text.
-func (r *reader) get(key string) string {
+// propertyValue returns the value of a key. Without config.providers, Kafka takes ${...} for ordinary text.
+func (r *reader) propertyValue(key string) string {
 	value := r.properties[key].value
 	if r.properties["config.providers"].value != "" && strings.Contains(value, "${") {
-		r.fail(key, "uses a config provider, which ackproxy does not support", "write the value itself, or "+passwordYAML)
+		r.addError(key, "uses a config provider, which ackproxy does not support",
+			"write the value itself, or "+passwordYAML)
 	}
 	return value
 }
 
-// firstSet returns the first of some keys that has a value, or "".
-func (r *reader) firstSet(keys ...string) string {
+// firstKeyWithValue returns the first of some keys that has a value, or "".
+func (r *reader) firstKeyWithValue(keys ...string) string {
 	for _, key := range keys {
 		if r.properties[key].value != "" {
 			return key
@@ -102,22 +109,25 @@ func (r *reader) firstSet(keys ...string) string {
 	return ""
 }
 
-// bootstrap drops schemes such as SASL_SSL://, because security.protocol decides.
-func (r *reader) bootstrap() (addresses []string, line int) {
-	key := r.firstSet("bootstrap.servers", "metadata.broker.list")
+// readBootstrapServers drops schemes such as SASL_SSL://, because security.protocol decides.
+func (r *reader) readBootstrapServers() (addresses []string, line int) {
+	key := r.firstKeyWithValue("bootstrap.servers", "metadata.broker.list")
 	if key == "" {
 		return nil, 0
 	}
-	list := settings.SplitBrokers(r.get(key))
+
+	list := settings.SplitBrokers(r.propertyValue(key))
 	for i, address := range list {
 		if !strings.Contains(address, ":") {
 			list[i] += ":9092" // librdkafka's default
 		}
 	}
+
 	brokers, err := settings.ParseBrokers(list...)
 	if err != nil {
-		r.fail(key, "is not a list of brokers", "write HOST:PORT,HOST:PORT")
+		r.addError(key, "is not a list of brokers", "write HOST:PORT,HOST:PORT")
 	}
+
 	for _, broker := range brokers {
 		addresses = append(addresses, broker.Addr())
 	}
@@ -126,8 +136,8 @@ func (r *reader) bootstrap() (addresses []string, line int) {
 
 const keyProtocol = "security.protocol"
 
-func (r *reader) protocol() (usesTLS, usesSASL bool) {
-	switch strings.ToUpper(r.get(keyProtocol)) {
+func (r *reader) readSecurityProtocol() (usesTLS, usesSASL bool) {
+	switch strings.ToUpper(r.propertyValue(keyProtocol)) {
 	case "SASL_SSL":
 		return true, true
 	case "SSL":
@@ -138,17 +148,22 @@ func (r *reader) protocol() (usesTLS, usesSASL bool) {
 	case "PLAINTEXT":
 		r.warnOfUnusedSASL("PLAINTEXT")
 	case "":
-		if key := r.firstSet(keyJAAS, "sasl.username", "ssl.truststore.location", "ssl.ca.location", "ssl.keystore.location"); key != "" {
-			r.warn(key, "has no effect, because security.protocol is missing", "add security.protocol=SASL_SSL, SSL or SASL_PLAINTEXT")
+		if key := r.firstKeyWithValue(keyJAAS, "sasl.username", "ssl.truststore.location", "ssl.ca.location",
+			"ssl.keystore.location"); key != "" {
+			r.addWarning(key, "has no effect, because security.protocol is missing",
+				"add security.protocol=SASL_SSL, SSL or SASL_PLAINTEXT")
 		}
 	default:
-		r.fail(keyProtocol, "is not a security protocol", "write PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL, without quotes or a comment")
+		r.addError(keyProtocol, "is not a security protocol",
+			"write PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL, without quotes or a comment")
 	}
+
 	return false, false
 }
 
 func (r *reader) warnOfUnusedSASL(protocol string) {
-	if key := r.firstSet(keyJAAS, "sasl.username"); key != "" {
-		r.warn(key, "has no effect, because security.protocol is "+protocol, "to authenticate with it, write security.protocol=SASL_"+protocol)
+	if key := r.firstKeyWithValue(keyJAAS, "sasl.username"); key != "" {
+		r.addWarning(key, "has no effect, because security.protocol is "+protocol,
+			"to authenticate with it, write security.protocol=SASL_"+protocol)
 	}
 }

@@ -36,7 +36,8 @@ func TestPasswords(t *testing.T) {
 			t.Errorf("%q: %v, want no mistake", text, mistakes[0])
 			continue
 		}
-		if *file.SASL != (SASL{Mechanism: "PLAIN", Username: "u", Password: want}) || !slices.Equal(file.Bootstrap, []string{"a:1", "b:2"}) {
+		if *file.SASL != (SASL{Mechanism: "PLAIN", Username: "u", Password: want}) ||
+			!slices.Equal(file.Bootstrap, []string{"a:1", "b:2"}) {
 			t.Errorf("%q: %+v at %v, want the password %q at a:1 and b:2", text, file.SASL, file.Bootstrap, want)
 		}
 	}
@@ -70,11 +71,13 @@ func TestMistakes(t *testing.T) {
 			t.Errorf("%q: %v, want one mistake", line, mistakes)
 			continue
 		}
+
 		m := mistakes[0]
 		text := fmt.Sprint(m.Key, m.Problem, m.Hint)
 		if m.Line != 5 || !strings.Contains(text, c.want) || strings.Contains(text, "SECRET") {
 			t.Errorf("%q: line %d: %s, want line 5, %q and no secret", line, m.Line, text, c.want)
 		}
+
 		_, mistakes, _ = Parse("f", []byte(good+line), c.solvedBy)
 		if c.solvedBy != (Overrides{}) && len(mistakes) > 0 {
 			t.Errorf("%q with the advised YAML: %v, want no mistake", line, mistakes[0])
@@ -104,7 +107,8 @@ func TestUnusedCredentialsGetAWarning(t *testing.T) {
 }
 
 func TestDisabledHostNameCheckIsAWarning(t *testing.T) {
-	_, mistakes, warnings := Parse("f", []byte("security.protocol=SSL\nssl.endpoint.identification.algorithm="), Overrides{})
+	_, mistakes, warnings := Parse("f", []byte("security.protocol=SSL\nssl.endpoint.identification.algorithm="),
+		Overrides{})
 	if len(mistakes) != 0 || len(warnings) != 1 || !strings.Contains(warnings[0].Hint, "server_name") {
 		t.Errorf("got the mistakes %v and the warnings %v, want only a warning with server_name", mistakes, warnings)
 	}

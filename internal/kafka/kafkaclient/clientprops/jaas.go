@@ -8,13 +8,15 @@ import (
 	"strings"
 )
 
-// Kafka splits sasl.jaas.config with Java's StreamTokenizer. A token is a comment, a quoted string, a word, or any other character.
+// Kafka splits sasl.jaas.config with Java's StreamTokenizer. A token is a comment, a quoted string, a word, or any
+// other character.
 var (
 	jaasToken  = regexp.MustCompile(`(?s:/\*.*?\*/)|/.*|"(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*'|[^\s=;"'/]+|\S`)
 	jaasEscape = regexp.MustCompile(`\\([0-3][0-7]{2}|[0-7]{1,2}|.)`)
 )
 
-// parseJAAS returns the authentication module of sasl.jaas.config, and its options. An error repeats nothing of the text, which has the password.
+// parseJAAS returns the authentication module of sasl.jaas.config, and its options. An error repeats nothing of the
+// text, which has the password.
 func parseJAAS(text string) (module string, options map[string]string, err error) {
 	isComment := func(token string) bool { return token[0] == '/' }
 	tokens := slices.DeleteFunc(jaasToken.FindAllString(text, -1), isComment)
@@ -24,23 +26,27 @@ func parseJAAS(text string) (module string, options map[string]string, err error
 		return "", nil, errors.New("does not end with a semicolon, or a continued line does not end with a backslash")
 	case end != len(tokens)-1:
 		return "", nil, errors.New("has text after the semicolon")
-	case end < 2 || !slices.Contains([]string{"required", "requisite", "sufficient", "optional"}, strings.ToLower(tokens[1])):
+	case end < 2 ||
+		!slices.Contains([]string{"required", "requisite", "sufficient", "optional"}, strings.ToLower(tokens[1])):
 		return "", nil, errors.New(`does not begin with a login module and the word "required"`)
 	}
+
 	options = map[string]string{}
 	for option := range slices.Chunk(tokens[2:end], 3) {
 		if len(option) != 3 || option[1] != "=" {
-			return "", nil, errors.New(`has an option that is not of the form name="value"; a quote in a value is written \\"`)
+			return "", nil,
+				errors.New(`has an option that is not of the form name="value"; a quote in a value is written \\"`)
 		}
-		options[unquote(option[0])] = unquote(option[2])
+		options[unquoteJAASToken(option[0])] = unquoteJAASToken(option[2])
 	}
-	return unquote(tokens[0]), options, nil
+	return unquoteJAASToken(tokens[0]), options, nil
 }
 
-func unquote(token string) string {
-	if len(token) < 2 || token[0] != '"' && token[0] != '\'' {
+func unquoteJAASToken(token string) string {
+	if len(token) < 2 || (token[0] != '"' && token[0] != '\'') {
 		return token
 	}
+
 	return jaasEscape.ReplaceAllStringFunc(token[1:len(token)-1], func(escape string) string {
 		escaped := escape[1:]
 		if code, err := strconv.ParseUint(escaped, 8, 8); err == nil {

@@ -20,56 +20,65 @@ const (
 	iamYAML      = "write kafka_client: {sasl: {mechanism: OAUTHBEARER, aws_region: REGION}} in the YAML configuration"
 )
 
-func (r *reader) sasl() *SASL {
-	s := &SASL{Mechanism: r.mechanism()}
+func (r *reader) readSASL() *SASL {
+	s := &SASL{Mechanism: r.readSASLMechanism()}
 	if s.Mechanism == "" {
 		return nil
 	}
-	if key := r.firstSet("sasl.client.callback.handler.class", "sasl.login.callback.handler.class", "sasl.login.class"); key != "" {
-		r.fail(key, "ackproxy cannot run a Java class", passwordYAML)
+	if key := r.firstKeyWithValue("sasl.client.callback.handler.class", "sasl.login.callback.handler.class",
+		"sasl.login.class"); key != "" {
+		r.addError(key, "ackproxy cannot run a Java class", passwordYAML)
 		return nil
 	}
-	key := r.firstSet(keyJAAS, "sasl.username", "sasl.password")
+
+	key := r.firstKeyWithValue(keyJAAS, "sasl.username", "sasl.password")
 	if key == keyJAAS {
 		r.readJAAS(s)
 	} else {
-		s.Username = r.get("sasl.username")
-		s.Password = r.get("sasl.password")
+		s.Username = r.propertyValue("sasl.username")
+		s.Password = r.propertyValue("sasl.password")
 	}
+
 	if s.Username == "" || s.Password == "" {
-		r.fail(cmp.Or(key, keyProtocol), "SASL needs a username and a password", "put both into sasl.jaas.config, or into sasl.username and sasl.password, or "+passwordYAML)
+		r.addError(cmp.Or(key, keyProtocol), "SASL needs a username and a password",
+			"put both into sasl.jaas.config, or into sasl.username and sasl.password, or "+passwordYAML)
 	}
 	return s
 }
 
-// mechanism returns "" after a mistake.
-func (r *reader) mechanism() string {
-	key := r.firstSet("sasl.mechanism", "sasl.mechanisms")
-	name := strings.ToUpper(r.get(key))
+// readSASLMechanism returns "" after a mistake.
+func (r *reader) readSASLMechanism() string {
+	key := r.firstKeyWithValue("sasl.mechanism", "sasl.mechanisms")
+	name := strings.ToUpper(r.propertyValue(key))
 	switch {
 	case name == "PLAIN", name == "SCRAM-SHA-256", name == "SCRAM-SHA-512":
 		return name
 	case name == "":
-		r.fail(keyProtocol, "sasl.mechanism is missing, and ackproxy's own connections do not support the default, GSSAPI", "add sasl.mechanism, or "+passwordYAML)
+		r.addError(keyProtocol,
+			"sasl.mechanism is missing, and ackproxy's own connections do not support the default, GSSAPI",
+			"add sasl.mechanism, or "+passwordYAML)
 	case name == "GSSAPI":
-		r.fail(key, "ackproxy's own connections do not support GSSAPI (Kerberos)", "use a listener with another mechanism, and "+passwordYAML)
-	case name == "AWS_MSK_IAM", strings.Contains(r.get("sasl.login.callback.handler.class"), ".msk.auth.iam."):
-		r.fail(key, "ackproxy does not read IAM settings from a properties file", iamYAML)
+		r.addError(key, "ackproxy's own connections do not support GSSAPI (Kerberos)",
+			"use a listener with another mechanism, and "+passwordYAML)
+	case name == "AWS_MSK_IAM",
+		strings.Contains(r.propertyValue("sasl.login.callback.handler.class"), ".msk.auth.iam."):
+		r.addError(key, "ackproxy does not read IAM settings from a properties file", iamYAML)
 	case name == "OAUTHBEARER":
-		r.fail(key, "ackproxy does not read OAUTHBEARER settings from a properties file", oauthYAML)
+		r.addError(key, "ackproxy does not read OAUTHBEARER settings from a properties file", oauthYAML)
 	default:
-		r.fail(key, "is not a supported mechanism", "use PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512, or "+passwordYAML)
+		r.addError(key, "is not a supported mechanism", "use PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512, or "+passwordYAML)
 	}
+
 	return ""
 }
 
 func (r *reader) readJAAS(s *SASL) {
-	module, options, err := parseJAAS(r.get(keyJAAS))
+	module, options, err := parseJAAS(r.propertyValue(keyJAAS))
 	switch {
 	case err != nil:
-		r.fail(keyJAAS, err.Error(), `write MODULE required username="NAME" password="PASSWORD";`)
+		r.addError(keyJAAS, err.Error(), `write MODULE required username="NAME" password="PASSWORD";`)
 	case !strings.HasSuffix(module, ".PlainLoginModule") && !strings.HasSuffix(module, ".ScramLoginModule"):
-		r.fail(keyJAAS, "the login module is neither PlainLoginModule nor ScramLoginModule", passwordYAML)
+		r.addError(keyJAAS, "the login module is neither PlainLoginModule nor ScramLoginModule", passwordYAML)
 	}
 	s.Username = options["username"]
 	s.Password = options["password"]

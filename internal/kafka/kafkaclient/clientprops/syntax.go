@@ -12,7 +12,8 @@ import (
 
 // The keys that only one kind of client knows. They tell for which client a file was written.
 var (
-	javaKey = regexp.MustCompile(`(?m)^[ \t]*(sasl\.jaas\.config|ssl\.truststore\.|ssl\.keystore\.(type|key|certificate))`)
+	javaKey = regexp.MustCompile(
+		`(?m)^[ \t]*(sasl\.jaas\.config|ssl\.truststore\.|ssl\.keystore\.(type|key|certificate))`)
 
 	librdkafkaKey = regexp.MustCompile(`(?m)^[ \t]*(metadata\.broker\.list|sasl\.(mechanisms|username|password)|` +
 		`ssl\.(ca|certificate|key|crl)\.(location|pem)|enable\.ssl\.)`)
@@ -24,12 +25,12 @@ type property struct {
 	line  int
 }
 
-// parse splits a file into properties. The last value of a key counts. Java's files have escapes and continuation lines. In
-// librdkafka's files, as kcat reads them, a backslash is an ordinary character.
-func (r *reader) parse(data []byte) {
+// parseProperties splits a file into properties. The last value of a key counts. Java's files have escapes and
+// continuation lines. In librdkafka's files, as kcat reads them, a backslash is an ordinary character.
+func (r *reader) parseProperties(data []byte) {
 	text := string(files.Text(data))
 	forLibrdkafka := librdkafkaKey.MatchString(text) && !javaKey.MatchString(text)
-	wasUnicode := files.Wide(data)
+	wasUnicode := files.IsUTF16Or32(data)
 	lines := strings.Split(text, "\n")
 	for i := 0; i < len(lines); i++ {
 		number := i + 1
@@ -38,24 +39,25 @@ func (r *reader) parse(data []byte) {
 			continue
 		}
 		if forLibrdkafka || librdkafkaKey.MatchString(line) {
-			r.addLiteral(line, number)
+			r.addLibrdkafkaLine(line, number)
 			continue
 		}
-		for continues(line) {
+
+		for endsWithContinuation(line) {
 			line = strings.TrimSuffix(line, `\`)
 			i++
 			if i < len(lines) {
 				line += trimIndent(lines[i])
 			}
 		}
-		r.addEscaped(line, number, wasUnicode)
+		r.addJavaLine(line, number, wasUnicode)
 	}
 }
 
 func trimIndent(line string) string { return strings.TrimLeft(line, " \t\f") }
 
-// continues reports whether a line ends with a backslash that is not escaped.
-func continues(line string) bool {
+// endsWithContinuation reports whether a line ends with a backslash that is not escaped.
+func endsWithContinuation(line string) bool {
 	backslashes := len(line) - len(strings.TrimRight(line, `\`))
 	return backslashes%2 == 1
 }
@@ -63,35 +65,40 @@ func continues(line string) bool {
 // keyAndValue matches every line.
 var keyAndValue = regexp.MustCompile(`(?s)^([^\s=:]*)\s*[=:]?(.*)$`)
 
-func (r *reader) addLiteral(line string, number int) {
+func (r *reader) addLibrdkafkaLine(line string, number int) {
 	match := keyAndValue.FindStringSubmatch(line)
-	r.add(match[1], match[2], number)
+	r.setConnectionProperty(match[1], match[2], number)
 }
 
-func (r *reader) addEscaped(line string, number int, wasUnicode bool) {
+func (r *reader) addJavaLine(line string, number int, wasUnicode bool) {
 	key := keyAndValue.FindStringSubmatch(line)[1]
 	if !connectionKey.MatchString(key) {
 		return
 	}
-	// Kafka's tools read ISO 8859-1, whatever the editor wrote, and a password must have the same bytes here. A path must name its file.
+
+	// Kafka's tools read ISO 8859-1, whatever the editor wrote, and a password must have the same bytes here. A path
+	// must name its file.
 	loader := properties.Loader{Encoding: properties.ISO_8859_1, DisableExpansion: true}
-	if wasUnicode || strings.HasSuffix(key, ".location") && utf8.ValidString(line) {
+	if wasUnicode || (strings.HasSuffix(key, ".location") && utf8.ValidString(line)) {
 		loader.Encoding = properties.UTF8
 	}
+
 	parsed, err := loader.LoadBytes([]byte(line))
 	if err != nil {
-		r.add(key, "", number)
-		r.fail(key, `has a \u without four hexadecimal digits`, `write a backslash as \\`)
+		r.setConnectionProperty(key, "", number)
+		r.addError(key, `has a \u without four hexadecimal digits`, `write a backslash as \\`)
 		return
 	}
+
 	value, _ := parsed.Get(key)
-	r.add(key, value, number)
+	r.setConnectionProperty(key, value, number)
 }
 
-var connectionKey = regexp.MustCompile(`^((bootstrap|security|sasl|ssl|enable\.ssl)\.[\w.]+|metadata\.broker\.list|config\.providers)$`)
+var connectionKey = regexp.MustCompile(
+	`^((bootstrap|security|sasl|ssl|enable\.ssl)\.[\w.]+|metadata\.broker\.list|config\.providers)$`)
 
-// add trims the value, as both Kafka and kcat do.
-func (r *reader) add(key, value string, line int) {
+// setConnectionProperty trims the value, as both Kafka and kcat do.
+func (r *reader) setConnectionProperty(key, value string, line int) {
 	if connectionKey.MatchString(key) {
 		r.properties[key] = property{value: strings.Trim(value, " \t\f\r\n"), line: line}
 	}
@@ -99,5 +106,6 @@ func (r *reader) add(key, value string, line int) {
 
 var assignment = regexp.MustCompile(`(?m)^(bootstrap|security|sasl|ssl)\.[a-z.]+[ \t]*=`)
 
-// IsProperties reports whether a text is a client's properties file. A YAML parser would quote its secrets in error messages.
+// IsProperties reports whether a text is a client's properties file. A YAML parser would quote its secrets in error
+// messages.
 func IsProperties(data []byte) bool { return assignment.Match(files.Text(data)) }

@@ -31,62 +31,71 @@ const (
 	certificateYAML = "write kafka_client: {tls: {cert: CERT.pem, key: KEY.pem}} in the YAML configuration"
 )
 
-func (r *reader) tls() *TLS {
-	r.checkVerification()
-	t := &TLS{OnlyTLS13: r.onlyTLS13()}
+func (r *reader) readTLS() *TLS {
+	r.checkTLSVerificationSettings()
+	t := &TLS{OnlyTLS13: r.readOnlyTLS13Setting()}
 	if !r.overrides.CA {
-		t.CA = r.trustStore()
+		t.CA = r.readTrustStore()
 	}
 	if !r.overrides.Certificate {
-		t.Cert, t.Key = r.keyStore()
+		t.Cert, t.Key = r.readKeyStore()
 	}
 	return t
 }
 
-// checkVerification reports settings with which ackproxy would verify a broker differently than the file's own client does.
-func (r *reader) checkVerification() {
+// checkTLSVerificationSettings reports settings with which ackproxy would verify a broker differently than the file's
+// own client does.
+func (r *reader) checkTLSVerificationSettings() {
 	const hostCheck, certificateCheck = "ssl.endpoint.identification.algorithm", "enable.ssl.certificate.verification"
-	if algorithm, set := r.properties[hostCheck]; set && !strings.EqualFold(algorithm.value, "https") && !r.overrides.ServerName {
-		r.warn(hostCheck, "has no effect: ackproxy always verifies the brokers' host names", "if that fails, "+certs.ServerNameHint)
+	if algorithm, set := r.properties[hostCheck]; set && !strings.EqualFold(algorithm.value, "https") &&
+		!r.overrides.ServerName {
+		r.addWarning(hostCheck, "has no effect: ackproxy always verifies the brokers' host names",
+			"if that fails, "+certs.ServerNameHint)
 	}
-	if slices.Contains([]string{"false", "f", "0"}, strings.ToLower(r.get(certificateCheck))) && !r.overrides.CA {
-		r.fail(certificateCheck, "ackproxy always verifies the brokers' certificates", "remove the line, or "+trustYAML)
+
+	if slices.Contains([]string{"false", "f", "0"}, strings.ToLower(r.propertyValue(certificateCheck))) &&
+		!r.overrides.CA {
+		r.addError(certificateCheck, "ackproxy always verifies the brokers' certificates",
+			"remove the line, or "+trustYAML)
 	}
+
 	for _, key := range []string{"ssl.crl.location", "ssl.cipher.suites", "ssl.curves.list", "ssl.sigalgs.list",
 		"ssl.engine.factory.class", "ssl.engine.location", "ssl.provider", "ssl.providers", "security.providers"} {
-		if r.get(key) != "" {
-			r.fail(key, "ackproxy does not support this setting", "to connect without it, remove the line, or leave the file out and "+trustYAML)
+		if r.propertyValue(key) != "" {
+			r.addError(key, "ackproxy does not support this setting",
+				"to connect without it, remove the line, or leave the file out and "+trustYAML)
 		}
 	}
 }
 
-func (r *reader) onlyTLS13() bool {
+func (r *reader) readOnlyTLS13Setting() bool {
 	const key = "ssl.enabled.protocols"
-	versions := r.get(key)
+	versions := r.propertyValue(key)
 	if versions == "" || strings.Contains(versions, "TLSv1.2") {
 		return false
 	}
 	if !strings.Contains(versions, "TLSv1.3") {
-		r.fail(key, "ackproxy supports only TLS 1.2 and 1.3", "add TLSv1.2, or leave the file out and "+trustYAML)
+		r.addError(key, "ackproxy supports only TLS 1.2 and 1.3", "add TLSv1.2, or leave the file out and "+trustYAML)
 	}
 	return true
 }
 
-func (r *reader) trustStore() Store {
+func (r *reader) readTrustStore() Store {
 	r.checkStoreType("ssl.truststore.type", trustYAML)
-	store := r.store("ssl.truststore.certificates", "ssl.truststore.location", "ssl.ca.pem", "ssl.ca.location")
+	store := r.storeFromFirstSetKey("ssl.truststore.certificates", "ssl.truststore.location", "ssl.ca.pem",
+		"ssl.ca.location")
 	if store.Property == "ssl.ca.location" {
-		if r.get(store.Property) == "probe" { // librdkafka's word for the system's CAs
+		if r.propertyValue(store.Property) == "probe" { // librdkafka's word for the system's CAs
 			return Store{}
 		}
-		store.Secrets.Inline = readDirectory(store.Path)
+		store.Secrets.Inline = concatFilesInDirectory(store.Path)
 	}
-	store.Secrets.StorePassword = r.get("ssl.truststore.password")
+	store.Secrets.StorePassword = r.propertyValue("ssl.truststore.password")
 	return store
 }
 
-// readDirectory returns the content of all files in a directory of CA certificates, or "" for any other path.
-func readDirectory(path string) string {
+// concatFilesInDirectory returns the content of all files in a directory of CA certificates, or "" for any other path.
+func concatFilesInDirectory(path string) string {
 	entries, _ := os.ReadDir(path)
 	var all strings.Builder
 	for _, entry := range entries {
@@ -96,57 +105,65 @@ func readDirectory(path string) string {
 	return all.String()
 }
 
-func (r *reader) keyStore() (cert, key Store) {
+func (r *reader) readKeyStore() (cert, key Store) {
 	r.checkStoreType("ssl.keystore.type", certificateYAML)
-	cert = r.store("ssl.keystore.certificate.chain", "ssl.keystore.location", "ssl.certificate.pem", "ssl.certificate.location")
-	key = r.store("ssl.keystore.key", "ssl.keystore.location", "ssl.key.pem", "ssl.key.location")
+	cert = r.storeFromFirstSetKey("ssl.keystore.certificate.chain", "ssl.keystore.location", "ssl.certificate.pem",
+		"ssl.certificate.location")
+	key = r.storeFromFirstSetKey("ssl.keystore.key", "ssl.keystore.location", "ssl.key.pem", "ssl.key.location")
 	if (cert.Path == "") != (key.Path == "") {
-		r.fail(cmp.Or(cert.Property, key.Property), "a client certificate and its key belong together", "set both or neither")
+		r.addError(cmp.Or(cert.Property, key.Property), "a client certificate and its key belong together",
+			"set both or neither")
 	}
+
 	for _, store := range []*Store{&cert, &key} {
-		store.Secrets.StorePassword = r.get("ssl.keystore.password")
-		store.Secrets.KeyPassword = r.get("ssl.key.password")
+		store.Secrets.StorePassword = r.propertyValue("ssl.keystore.password")
+		store.Secrets.KeyPassword = r.propertyValue("ssl.key.password")
 	}
 	return cert, key
 }
 
 func (r *reader) checkStoreType(key, hint string) {
-	if !slices.Contains([]string{"", "JKS", "JCEKS", "PKCS12", "PEM"}, strings.ToUpper(r.get(key))) {
-		r.fail(key, "ackproxy reads only JKS, PKCS12 and PEM", hint)
+	if !slices.Contains([]string{"", "JKS", "JCEKS", "PKCS12", "PEM"}, strings.ToUpper(r.propertyValue(key))) {
+		r.addError(key, "ackproxy reads only JKS, PKCS12 and PEM", hint)
 	}
 }
 
-// store returns the store of the first key that is set.
-func (r *reader) store(keys ...string) Store {
-	key := r.firstSet(keys...)
+// storeFromFirstSetKey returns the store of the first key that is set.
+func (r *reader) storeFromFirstSetKey(keys ...string) Store {
+	key := r.firstKeyWithValue(keys...)
 	if key == "" {
 		return Store{}
 	}
-	value := r.get(key)
+
+	value := r.propertyValue(key)
 	store := Store{Property: key, Line: r.properties[key].line}
 	if info, err := os.Stat(r.path); err == nil && info.Mode().IsRegular() { // a pipe can be read only once
-		brokers, _ := r.bootstrap()
+		brokers, _ := r.readBootstrapServers()
 		store.Secrets.Origin = certs.Origin{Path: r.path, Bootstrap: strings.Join(brokers, ",")}
 	}
-	if strings.HasSuffix(key, ".location") && !strings.Contains(value, "-----BEGIN") { // messages repeat a path, so a key is never one
-		store.Path = r.locate(value)
+
+	// messages repeat a path, so a key is never one
+	if strings.HasSuffix(key, ".location") && !strings.Contains(value, "-----BEGIN") {
+		store.Path = r.resolveRelativePath(value)
 		return store
 	}
+
 	store.Path = r.path
 	store.Secrets.Inline = strings.ReplaceAll(value, `\n`, "\n")
 	return store
 }
 
-// locate looks for a relative path in the working directory, as Kafka's tools do, and then beside the properties file.
-func (r *reader) locate(path string) string {
+// resolveRelativePath looks for a relative path in the working directory, as Kafka's tools do, and then beside the
+// properties file.
+func (r *reader) resolveRelativePath(path string) string {
 	beside := filepath.Join(filepath.Dir(r.path), path)
-	if !filepath.IsAbs(path) && !exists(path) && exists(beside) {
+	if !filepath.IsAbs(path) && !pathExists(path) && pathExists(beside) {
 		return beside
 	}
 	return path
 }
 
-func exists(path string) bool {
+func pathExists(path string) bool {
 	_, err := os.Stat(path)
 	return err == nil
 }

@@ -14,14 +14,14 @@ func Forms(text string) map[string][]byte {
 		"plain":                 []byte(text),
 		"CRLF":                  []byte(crlf),
 		"byte order mark":       []byte("\ufeff" + text),
-		"UTF-16LE with CRLF":    wide(binary.LittleEndian, "\ufeff"+crlf),
-		"UTF-16BE":              wide(binary.BigEndian, "\ufeff"+text),
-		"UTF-16LE without mark": wide(binary.LittleEndian, text),
-		"UTF-16BE without mark": wide(binary.BigEndian, text),
+		"UTF-16LE with CRLF":    encodeUTF16(binary.LittleEndian, "\ufeff"+crlf),
+		"UTF-16BE":              encodeUTF16(binary.BigEndian, "\ufeff"+text),
+		"UTF-16LE without mark": encodeUTF16(binary.LittleEndian, text),
+		"UTF-16BE without mark": encodeUTF16(binary.BigEndian, text),
 	}
 }
 
-func wide(order binary.AppendByteOrder, text string) (out []byte) {
+func encodeUTF16(order binary.AppendByteOrder, text string) (out []byte) {
 	for _, unit := range utf16.Encode([]rune(text)) {
 		out = order.AppendUint16(out, unit)
 	}

@@ -25,7 +25,7 @@ type Restorer interface {
 // that dead letter if it is the first. If the source does not work, the whole batch goes on as it is.
 func (d *drainer) restoreFirstPayload(entries []spool.Entry) (batch []spool.Entry, restored *letter.Record) {
 	isPartlyDelivered := slices.ContainsFunc(d.attempts, func(a attempt) bool { return a.result != "" })
-	isOutOfTime := d.Urgency.Hurried() || d.restoreTime > maxRestoreTime
+	isOutOfTime := d.Urgency.SkipsBackoff() || d.restoreTime > maxRestoreTime
 	if d.Restorer == nil || isOutOfTime || isPartlyDelivered { // a shorter batch would forget those results
 		return entries, nil
 	}
@@ -64,7 +64,7 @@ func (d *drainer) restorePayloadUnlessShutdown(spooled *letter.Record) (*letter.
 	defer cancel()
 	d.Tasks.Run(func() {
 		for contexts.Sleep(ctx, pollInterval) == nil {
-			if d.Urgency.Hurried() {
+			if d.Urgency.SkipsBackoff() {
 				cancel()
 			}
 		}

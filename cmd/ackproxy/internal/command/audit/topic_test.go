@@ -73,7 +73,7 @@ func entry(partition int32, at time.Time, e audittopic.Entry) *kgo.Record {
 func (t *topic) index(lines []string) *topic {
 	var records []*kgo.Record
 	for _, line := range lines {
-		if audittopic.ConcernsAll([]byte(line)) {
+		if audittopic.ConcernsAllRecords([]byte(line)) {
 			e := audittopic.Entry{
 				Kind:   audittopic.KindControl,
 				Stream: auditline.Scan([]byte(line)).StreamID(),

@@ -132,7 +132,7 @@ func (f *dlqFlags) resolveLocation(cmd *cobra.Command) (dlqLocation, error) {
 	cluster = dlq.Cluster(cli.Redirect(cmd, c, kafkaclient.Cluster(cluster), ""))
 	opts, err := cluster.Options()
 	if err != nil {
-		return dlqLocation{}, cli.Failed(fmt.Errorf("policy %s: %w", p.Name, settings.Below(key, err)))
+		return dlqLocation{}, cli.Failed(fmt.Errorf("policy %s: %w", p.Name, settings.PrefixErrorKey(key, err)))
 	}
 
 	location := dlqLocation{opts: opts, source: source}

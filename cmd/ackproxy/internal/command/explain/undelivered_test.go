@@ -130,7 +130,7 @@ func TestBrokersTellTheDeliveryLimit(t *testing.T) {
 	p := logtest.Sidecar("a").In("g")
 	p.Deliver(1, 0, 0, 1).Ack(2, "release", logtest.Accepted)
 	p.Deliver(3, 0, 0, 2).Ack(4, "release", logtest.Accepted)
-	id := audittopic.ID(cluster.TopicInfo("orders").TopicID)
+	id := audittopic.FormatTopicID(cluster.TopicInfo("orders").TopicID)
 
 	log := strings.ReplaceAll(strings.Join(p.Written(), ""), logtest.TopicID("orders"), id)
 	for limit, want := range map[string]string{"2": `"state":"archived"`, "3": `"state":"released"`} {
@@ -160,7 +160,7 @@ func TestDeletedRecordIsNotRedelivered(t *testing.T) {
 
 	p := logtest.Sidecar("a").In("g")
 	p.Deliver(1, 0, 1, 1).Ack(2, "release", logtest.Accepted)
-	id := audittopic.ID(cluster.TopicInfo("orders").TopicID)
+	id := audittopic.FormatTopicID(cluster.TopicInfo("orders").TopicID)
 
 	log := strings.ReplaceAll(strings.Join(p.Written(), ""), logtest.TopicID("orders"), id)
 	for record, want := range map[string]string{"orders/0/0": `"cause":"deleted"`, "orders/0/1": `"state":"released"`} {
@@ -180,7 +180,7 @@ func TestGroupsOfOtherTopicsAreSkipped(t *testing.T) {
 	p := logtest.Sidecar("a").In("g")
 	p.Deliver(1, 0, 0, 1).Ack(2, "accept", logtest.Accepted)
 	log := strings.ReplaceAll(strings.Join(p.Written(), ""), logtest.TopicID("orders"),
-		audittopic.ID(cluster.TopicInfo("orders").TopicID))
+		audittopic.FormatTopicID(cluster.TopicInfo("orders").TopicID))
 
 	producer, err := kgo.NewClient(kgo.SeedBrokers(cluster.ListenAddrs()...))
 	if err != nil {

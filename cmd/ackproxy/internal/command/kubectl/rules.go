@@ -167,7 +167,7 @@ func (i *invocation) argumentSelectsProxy(argument string, proxy *roster.Proxy) 
 	switch i.name {
 	case "rules add":
 		entry, err := ruleedit.ParseEntry(argument)
-		matches := func(group string) bool { return pattern.FitsAny(entry.Rule.Match.Group, group) }
+		matches := func(group string) bool { return pattern.MatchesAny(entry.Rule.Match.Group, group) }
 		return err == nil && slices.ContainsFunc(proxy.Groups, matches)
 	case "rules remove":
 		return hasActiveRule(proxy, argument)

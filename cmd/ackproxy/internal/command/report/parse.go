@@ -192,7 +192,7 @@ func (p *blockParser) skipIfUnselected(text []byte, to *parsedLine) bool {
 	if inPeriod && !target.isUnselected {
 		return false
 	}
-	if inPeriod && line.Unanswered() {
+	if inPeriod && line.IsUnansweredAck() {
 		return false // its fetch may have taken records of any topic
 	}
 	if inPeriod && string(line.Type) == event.TypeAcquire && target.addClientIfNew(text) {

@@ -67,7 +67,7 @@ func (c *change) addedRules() (all []*rules.Rule) {
 
 // affectsGroup reports whether the change can make a difference to a group.
 func (c *change) affectsGroup(group string) bool {
-	matches := func(r *rules.Rule) bool { return pattern.FitsAny(r.Match.Group, group) }
+	matches := func(r *rules.Rule) bool { return pattern.MatchesAny(r.Match.Group, group) }
 	return (c.resumes != nil && c.resumes.Group == group) ||
 		slices.ContainsFunc(append(c.addedRules(), c.remove...), matches)
 }
@@ -76,7 +76,7 @@ func (c *change) affectsGroup(group string) bool {
 func (c *change) affectsProxy(proxy string) bool {
 	changed := append(c.addedRules(), c.remove...)
 	return len(changed) == 0 || slices.ContainsFunc(changed, func(r *rules.Rule) bool {
-		return pattern.FitsAny(r.Match.Proxy, proxy)
+		return pattern.MatchesAny(r.Match.Proxy, proxy)
 	})
 }
 
@@ -87,6 +87,6 @@ func (c *change) hasExpired() bool {
 // anyRulePauses reports whether one of some rules pauses members of a group on a proxy.
 func anyRulePauses(all []*rules.Rule, group, proxy string) bool {
 	return slices.ContainsFunc(all, func(r *rules.Rule) bool {
-		return r.Do.Pause && !r.DryRun && pattern.FitsAny(r.Match.Group, group) && pattern.FitsAny(r.Match.Proxy, proxy)
+		return r.Do.Pause && !r.DryRun && pattern.MatchesAny(r.Match.Group, group) && pattern.MatchesAny(r.Match.Proxy, proxy)
 	})
 }

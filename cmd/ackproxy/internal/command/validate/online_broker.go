@@ -75,7 +75,7 @@ type handshakeError struct {
 func (e handshakeError) Unwrap() error { return e.cause }
 
 func (e handshakeError) Error() string {
-	if failover.IsSilence(e.cause) {
+	if failover.IsNoResponse(e.cause) {
 		return "TLS handshake failed: " + e.cause.Error()
 	}
 	return "TLS handshake failed: " + certs.ExplainUpstream(e.client, e.cause)

@@ -22,7 +22,7 @@ import (
 // The logs in testdata were recorded with Kafka 4.4.0 and real clients. No log has what brokers tell, so the test adds that.
 var alertCases = []struct {
 	log, series string
-	brokers     func(s *sharelag.Survey, topic string)
+	brokers     func(s *sharelag.Snapshot, topic string)
 }{
 	{log: "record-renewed-for-ever", series: `blocked_seconds{`},
 	{log: "bad-deploy-goes-on", series: `ongoing_findings{.*kind="failing"`},
@@ -39,14 +39,14 @@ var alertCases = []struct {
 	{log: "slow-records", series: `lost_records{cause="accepted_late"`},
 	{log: "outage-limit-3", series: `lost_records{cause="delivery_limit"`},
 	{log: "topic-recreated", series: `lost_records{cause="topic_deleted"`},
-	{"read-permission-revoked", `ongoing_findings{.*kind="behind"`, func(*sharelag.Survey, string) {}},
-	{"state-topic-below-min-isr", `ongoing_findings{cause="state_topic"`, func(s *sharelag.Survey, _ string) {
+	{"read-permission-revoked", `ongoing_findings{.*kind="behind"`, func(*sharelag.Snapshot, string) {}},
+	{"state-topic-below-min-isr", `ongoing_findings{cause="state_topic"`, func(s *sharelag.Snapshot, _ string) {
 		s.Replication["__share_group_state"] = sharelag.Replication{Partitions: 1, BelowMinISR: []sharelag.Outage{{InSync: 1, Needed: 2}}}
 	}},
-	{"state-topic-below-min-isr", `ongoing_findings{cause="below_min_isr"`, func(s *sharelag.Survey, topic string) {
+	{"state-topic-below-min-isr", `ongoing_findings{cause="below_min_isr"`, func(s *sharelag.Snapshot, topic string) {
 		s.Replication[topic] = sharelag.Replication{Partitions: 1, BelowMinISR: []sharelag.Outage{{InSync: 1, Needed: 2}}}
 	}},
-	{"state-topic-below-min-isr", `ongoing_findings{cause="no_leader"`, func(s *sharelag.Survey, topic string) {
+	{"state-topic-below-min-isr", `ongoing_findings{cause="no_leader"`, func(s *sharelag.Snapshot, topic string) {
 		s.Replication[topic] = sharelag.Replication{Partitions: 1, Leaderless: []sharelag.Outage{{}}}
 	}},
 }
@@ -120,9 +120,9 @@ func recorded(t *testing.T, name string) (events []*story.Event) {
 }
 
 // abandonedBacklog returns a survey in which old records wait in each partition of a log, and the group has no member.
-func abandonedBacklog(events []*story.Event, change func(*sharelag.Survey, string)) *sharelag.Survey {
+func abandonedBacklog(events []*story.Event, change func(*sharelag.Snapshot, string)) *sharelag.Snapshot {
 	g := &sharelag.Group{Described: true, State: "Empty"}
-	s := &sharelag.Survey{At: time.Now(), Groups: map[string]*sharelag.Group{}, Replication: map[string]sharelag.Replication{}}
+	s := &sharelag.Snapshot{At: time.Now(), Groups: map[string]*sharelag.Group{}, Replication: map[string]sharelag.Replication{}}
 	for _, e := range events {
 		if at := e.Target; at.TopicID != "" && s.Partition(at.Group, at.TopicID, at.Partition) == nil {
 			log := &sharelag.Log{End: 10_000, Arrived: make([]int64, len(sharelag.Ages))}
@@ -136,7 +136,7 @@ func abandonedBacklog(events []*story.Event, change func(*sharelag.Survey, strin
 }
 
 // replay lets a page follow a log on a simulated clock, and returns all its scrapes.
-func replay(t *testing.T, name string, brokers func(*sharelag.Survey, string)) string {
+func replay(t *testing.T, name string, brokers func(*sharelag.Snapshot, string)) string {
 	events := recorded(t, name)
 	scrapes := httptest.NewRecorder()
 	synctest.Test(t, func(t *testing.T) {

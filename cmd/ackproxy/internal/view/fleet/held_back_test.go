@@ -22,7 +22,7 @@ func TestGroupsThatAreHeldBack(t *testing.T) {
 		{State: limitlog.Active, Terms: limitlog.Terms{Group: "one pod out", Pause: true, Leave: true, AllMembers: true}},
 	}
 	status := &proxystatus.Status{Groups: []proxystatus.Group{
-		{Name: "all out", Limit: proxystatus.Paused}, {Name: "slowed", Limit: proxystatus.Rate}, {Name: "one pod out", Limit: proxystatus.TakeOut}, {Name: "free"},
+		{Name: "all out", Limit: proxystatus.Paused}, {Name: "slowed", Limit: proxystatus.Rate}, {Name: "one pod out", Limit: proxystatus.MemberRemoval}, {Name: "free"},
 	}}
 	out := make(chan prometheus.Metric, 10)
 	collectHeldBack(out, limits, roster.Roster{Proxies: []roster.Proxy{{Status: status}, {}}})

@@ -129,7 +129,7 @@ func (w *lagWatcher) refresh(ctx context.Context, source *kgo.Client, served []s
 	}
 	survey.Err = cmp.Or(listErr, survey.Err, w.turnErr, selectErr)
 	w.KeepWithOlder(survey, w.others.of(w.inTurn))
-	return listErr == nil || survey.Answered(), survey.Err
+	return listErr == nil || survey.HasDescribedGroups(), survey.Err
 }
 
 // noteOwn adds the served groups. After a complete listing, it forgets those that the cluster does not have.

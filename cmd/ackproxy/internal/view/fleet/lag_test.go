@@ -95,7 +95,7 @@ func TestGroupsOfOtherTeamsTakeTurns(t *testing.T) {
 		}
 		served = nil // our group has stopped
 		survey, want := p.lag.Latest(), round*othersPerRound
-		if asked("other-") != want || len(survey.Groups) != 1+want || survey.Groups["ours"] == nil || survey.Of("ours") != survey {
+		if asked("other-") != want || len(survey.Groups) != 1+want || survey.Groups["ours"] == nil || survey.ForGroup("ours") != survey {
 			t.Fatalf("round %d: %d others asked for, %d groups known, want %d others, and ours fresh", round, asked("other-"), len(survey.Groups), want)
 		}
 		p.lag.others.askNext(t.Context(), source, p.lag.inTurn)

@@ -16,13 +16,13 @@ import (
 const othersPerRound = 8
 
 // otherGroups has the latest survey of each group that is asked about in turn.
-type otherGroups map[string]*sharelag.Survey
+type otherGroups map[string]*sharelag.Snapshot
 
 // of returns the surveys of some groups. Surveys of unlisted groups stay for a while, because one listing may have failed.
-func (o otherGroups) of(groups []string) map[string]*sharelag.Survey {
+func (o otherGroups) of(groups []string) map[string]*sharelag.Snapshot {
 	const maxAge = 15 * time.Minute // longer than the turns of live.MaxLagGroups groups take
-	maps.DeleteFunc(o, func(_ string, survey *sharelag.Survey) bool { return time.Since(survey.At) > maxAge })
-	known := map[string]*sharelag.Survey{}
+	maps.DeleteFunc(o, func(_ string, survey *sharelag.Snapshot) bool { return time.Since(survey.At) > maxAge })
+	known := map[string]*sharelag.Snapshot{}
 	for _, group := range groups {
 		if o[group] != nil {
 			known[group] = o[group]
@@ -41,7 +41,7 @@ func (o otherGroups) askNext(ctx context.Context, source *kgo.Client, groups []s
 	}
 	groups = slices.SortedStableFunc(slices.Values(groups), func(a, b string) int { return askedAt(a).Compare(askedAt(b)) })
 	groups = groups[:min(len(groups), othersPerRound)]
-	survey := sharelag.Ask(ctx, source, groups...)
+	survey := sharelag.TakeSnapshot(ctx, source, groups...)
 	for _, group := range groups {
 		latest := *survey
 		if o[group] != nil {

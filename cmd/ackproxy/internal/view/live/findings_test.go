@@ -49,7 +49,9 @@ func TestBlockedPartition(t *testing.T) {
 	withLag := func(lag int64) Config {
 		w := feedOf(t, lines...).model.windows.Values()[0]
 		told := &sharelag.Group{Partitions: []sharelag.Partition{{Topic: w.topic, TopicID: w.topicID, Partition: w.partition, Lag: &lag}}}
-		return Config{Brokers: func() *sharelag.Survey { return &sharelag.Survey{Groups: map[string]*sharelag.Group{w.group: told}} }}
+		return Config{Brokers: func() *sharelag.Snapshot {
+			return &sharelag.Snapshot{Groups: map[string]*sharelag.Group{w.group: told}}
+		}}
 	}
 	f := feedOf(t, lines...)
 	notes := attention(t, f, withLag(501), after(1201))

@@ -26,32 +26,32 @@ const (
 
 // Lag has the brokers' latest answer. It keeps no older lag, because a stale one would mislead an autoscaler.
 type Lag struct {
-	latest atomic.Pointer[sharelag.Survey] // never changed
-	recent []*sharelag.Survey              // without their Earlier, oldest first
-	asks   atomic.Bool                     // an answer will come
+	latest atomic.Pointer[sharelag.Snapshot] // never changed
+	recent []*sharelag.Snapshot              // without their Earlier, oldest first
+	asks   atomic.Bool                       // an answer will come
 }
 
 // Latest returns the answer, or nil. It is safe for concurrent use.
-func (l *Lag) Latest() *sharelag.Survey { return l.latest.Load() }
+func (l *Lag) Latest() *sharelag.Snapshot { return l.latest.Load() }
 
 // Ask returns a new answer, with the history that the timeline needs.
-func (l *Lag) Ask(ctx context.Context, brokers *kgo.Client, groups []string) *sharelag.Survey {
-	survey := sharelag.Ask(ctx, brokers, groups...)
+func (l *Lag) Ask(ctx context.Context, brokers *kgo.Client, groups []string) *sharelag.Snapshot {
+	survey := sharelag.TakeSnapshot(ctx, brokers, groups...)
 	survey.AddHistory(ctx, brokers, timeline.WindowBoundaries(survey.At, FindingsWindow), cmp.Or(l.Latest(), survey).History)
 	return survey
 }
 
 // Keep makes an answer the latest.
-func (l *Lag) Keep(survey *sharelag.Survey) { l.KeepWithOlder(survey, nil) }
+func (l *Lag) Keep(survey *sharelag.Snapshot) { l.KeepWithOlder(survey, nil) }
 
 // KeepWithOlder is like Keep, and adds the groups that are asked about less often.
-func (l *Lag) KeepWithOlder(survey *sharelag.Survey, older map[string]*sharelag.Survey) {
+func (l *Lag) KeepWithOlder(survey *sharelag.Snapshot, older map[string]*sharelag.Snapshot) {
 	for len(l.recent) > 1 && survey.At.Sub(l.recent[1].At) >= rateInterval {
 		l.recent = slices.Delete(l.recent, 0, 1)
 	}
 	latest := *survey
 	if len(l.recent) > 0 {
-		latest.Follow(l.recent[0])
+		latest.CompareWithEarlier(l.recent[0])
 	}
 	l.recent = append(l.recent, survey)
 	l.latest.Store(latest.WithOlder(older))
@@ -119,7 +119,7 @@ func (m *model) lagNotes(cfg *Config) []Note {
 	return []Note{{Kind: "lag_unreadable", Text: "With this proxy's own credentials, the brokers returned incomplete information: " + survey.Err.Error()}}
 }
 
-func omitAddresses(s *sharelag.Survey) {
+func omitAddresses(s *sharelag.Snapshot) {
 	for _, g := range s.Groups {
 		for i := range g.Members {
 			g.Members[i].Host = ""

@@ -51,7 +51,7 @@ type model struct {
 
 	ended     *simplelru.LRU[string, struct{}]          // streams whose proxy has stopped or crashed
 	proxyGone func(stream string, heard time.Time) bool // see Config.ProxyGone
-	brokers   func() *sharelag.Survey                   // see Config.Brokers
+	brokers   func() *sharelag.Snapshot                 // see Config.Brokers
 }
 
 // windowKey identifies a share partition. A re-created topic has a new id.

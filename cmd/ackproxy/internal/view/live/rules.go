@@ -110,7 +110,7 @@ func (m *model) ruleList(sets []proxystatus.RuleSet, group string) (list ruleLis
 		list.Stale = list.Stale || set.Stale
 		for _, r := range set.InForce {
 			known, _ := m.ruleTexts.Get(ruleKey{set.SHA256, r.Name})
-			if group != "" && known.groups != nil && !pattern.FitsAny(known.groups, group) {
+			if group != "" && known.groups != nil && !pattern.MatchesAny(known.groups, group) {
 				list.Others++
 				continue
 			}
