@@ -119,7 +119,7 @@ func (m *member) OnBrokerRead(b kgo.BrokerMetadata, key int16, _ int, wait, read
 	}
 }
 
-// responded receives the results of acknowledgements, for each partition.
+// onAckResults receives the results of acknowledgements, for each partition.
 func (m *member) onAckResults(_ *kgo.Client, results kgo.ShareAckResults) {
 	for _, r := range results {
 		if r.Err != nil {

@@ -65,7 +65,7 @@ var (
 	ackTypes = []string{"accept", "release", "reject"}
 )
 
-// responses has other words for some verdicts: "reject, accepted" would look like a contradiction.
+// verdictLabels has other words for some verdicts: "reject, accepted" would look like a contradiction.
 var verdictLabels = map[string]string{"accepted": "ok"}
 
 func verdictLabel(verdict string) string { return cmp.Or(verdictLabels[verdict], verdict) }

@@ -247,7 +247,7 @@ var checkResultStyles = map[findings.CheckResult]term.Style{
 	findings.NotChecked: term.Yellow,
 }
 
-// check results prints the three check results of each topic, the worst topics first.
+// printCheckResults prints the three check results of each topic, the worst topics first.
 func (p *printer) printCheckResults(topics []findings.Topic) {
 	badness := func(t findings.Topic) (n int) {
 		for _, result := range t.Checks {
