@@ -64,6 +64,9 @@ image: ## build the container image IMAGE:VERSION with buildah, docker or podman
 .PHONY: test test-all test-tools test-race flaky test-allocations compile compile-race install-tools install-clients
 .PHONY: test-dist test-cel test-opensearch test-targets compat fuzz e2e cover
 
+# Most tests have small heaps, and would spend a quarter of their time on garbage collection. All other targets test
+# with Go's default.
+test: export GOGC := 400
 test: ## run the tests that need only Go, git and make; ONLY='proxy:TestOrder policy/dlq' chooses some
 	@$(RUNTESTS) -short -p 5 -timeout 30m $(PACKAGES) $(TESTFLAGS)
 

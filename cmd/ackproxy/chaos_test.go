@@ -24,8 +24,8 @@ import (
 func exampleConsumer(t *testing.T) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "consumer")
-	if out, err := testenv.Go(t, "build", "-o", path, "../../examples/consumer-go").CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
+	if err := testenv.Build("examples/consumer-go", path); err != nil {
+		t.Fatal(err)
 	}
 	return path
 }

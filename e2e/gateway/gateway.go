@@ -96,16 +96,13 @@ func Program() (string, error) { return build() }
 func PlainProgram() (string, error) { return buildPlain() }
 
 // Plugin builds the example plugin in Go. It returns its path and its SHA-256, as the configuration needs them.
-func Plugin(ctx context.Context, dir string) (path, sha string, err error) {
-	if err := testenv.TrackSources(); err != nil {
-		return "", "", err
-	}
+func Plugin(dir string) (path, sha string, err error) {
 	path = filepath.Join(dir, "plugin-go")
-	if err := kafka.Run(ctx, "go", "build", "-buildvcs=false", "-o", path, "github.com/ackproxy/ackproxy/examples/plugin-go"); err != nil {
+	if err := testenv.Build("examples/plugin-go", path); err != nil {
 		return "", "", err
 	}
 	content, err := os.ReadFile(path)
-	return path, fmt.Sprintf("%x", sha256.Sum256(content)), errors.Join(err, os.Chmod(path, 0o755)) // whatever the umask is
+	return path, fmt.Sprintf("%x", sha256.Sum256(content)), err
 }
 
 // Start starts a gateway and waits until it is ready.

@@ -106,7 +106,7 @@ func run() error {
 
 // configure builds the example plugin and writes a configuration that runs it.
 func configure(ctx context.Context, dir string) (string, error) {
-	program, sha, err := gateway.Plugin(ctx, dir)
+	program, sha, err := gateway.Plugin(dir)
 	if err != nil {
 		return "", err
 	}

@@ -170,7 +170,7 @@ func TestRecordsThatAlwaysFailCostLittle(t *testing.T) {
 	testenv.Bulk(t)
 	t.Parallel()
 	for name, q := range shapes {
-		for _, place := range []int{25, 49} { // also at the end of each batch
+		for _, place := range []int{49, 25}[:testenv.Rounds(2, 1)] { // 49 is the end of a batch
 			q.fails = func(offset int, _ time.Duration) bool { return offset%50 == place }
 			_, direct := simulate(t, "rules: []", q, 12_000)
 			for _, rules := range []string{delayRule, doubleRule} {

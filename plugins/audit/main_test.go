@@ -12,7 +12,7 @@ import (
 )
 
 func TestPolicy(t *testing.T) {
-	spec := plugintest.Build(t, "github.com/ackproxy/ackproxy/plugins/audit")
+	spec := plugintest.Build(t, "plugins/audit")
 	spec.TopicName = policytest.TopicName
 	policytest.Audit(t, func(t *testing.T, config string) (policy.Observer, io.Closer, error) {
 		p, err := plugintest.Start(t, spec, config)

@@ -13,7 +13,7 @@ import (
 )
 
 func TestPolicy(t *testing.T) {
-	spec := plugintest.Build(t, "github.com/ackproxy/ackproxy/plugins/dlq")
+	spec := plugintest.Build(t, "plugins/dlq")
 	policytest.DeadLetters(t, func(t *testing.T, config, state string) (policy.Policy, io.Closer, error) {
 		spec := spec
 		if state != "" {
@@ -30,7 +30,7 @@ func TestPolicy(t *testing.T) {
 
 // infer needs deliveries, which a plugin does not see.
 func TestInferIsRefused(t *testing.T) {
-	spec := plugintest.Build(t, "github.com/ackproxy/ackproxy/plugins/dlq")
+	spec := plugintest.Build(t, "plugins/dlq")
 	_, err := plugintest.Start(t, spec,
 		`{"cluster": {"bootstrap": ["k:1"]}, "source": {"bootstrap": ["k:1"]}, "on_failure": ["withhold"], "infer": true}`)
 	if err == nil ||

@@ -11,7 +11,7 @@ import (
 )
 
 func TestPolicy(t *testing.T) {
-	spec := plugintest.Build(t, "github.com/ackproxy/ackproxy/plugins/endpoints")
+	spec := plugintest.Build(t, "plugins/endpoints")
 	policytest.Endpoints(t, func(t *testing.T, config string) (policy.EndpointPolicy, error) {
 		p, err := plugintest.Start(t, spec, config)
 		if err == nil && (!p.MapsEndpoints() || p.Decides() || p.Observes()) {

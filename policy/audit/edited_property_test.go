@@ -128,7 +128,7 @@ func TestEditsCover(t *testing.T) {
 	t.Parallel()
 	rnd := rand.New(rand.NewPCG(3, 4))
 	most := 0
-	for round := range 60 {
+	for round := range testenv.Rounds(60, 20) {
 		batches := randomBatches(rnd, 1+rnd.IntN(60))
 		for i := range batches {
 			for j := range batches[i].Types {

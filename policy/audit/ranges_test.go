@@ -72,7 +72,7 @@ func TestRanges(t *testing.T) {
 func TestRangesCover(t *testing.T) {
 	t.Parallel()
 	rnd := rand.New(rand.NewPCG(1, 2))
-	for round := range 60 {
+	for round := range testenv.Rounds(60, 20) {
 		batches := randomBatches(rnd, 1+rnd.IntN(60))
 		lines, events := audit(t, answered(share(t, orders(4, batches...)), row(ordersID, 4, 0)))
 		var got, want []string
@@ -167,8 +167,7 @@ func TestManyRanges(t *testing.T) {
 // TestMostTypes: the longest list of types that codec accepts costs no more than its lines, whether or not the batch is
 // valid.
 func TestMostTypes(t *testing.T) {
-	testenv.Bulk(t)
-	t.Parallel()
+	testenv.Bulk(t) // not parallel: beside the other tests, a busy machine cannot format so much before Close times out
 	const n = 200_000
 
 	types := make([]int8, n)

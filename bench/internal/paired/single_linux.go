@@ -68,7 +68,7 @@ func (r *rig) startSingleRoutes() ([]*route, error) {
 		return nil, err
 	}
 
-	path, checksum, err := gateway.Plugin(r.ctx, r.Dir)
+	path, checksum, err := gateway.Plugin(r.Dir)
 	if err != nil {
 		return nil, err
 	}

@@ -11,9 +11,16 @@ import (
 	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
 
 	. "github.com/ackproxy/ackproxy/internal/testkit/logtest"
+	"github.com/ackproxy/ackproxy/internal/testkit/testenv"
 )
 
 var seeds = flag.Int("seeds", 2, "how many logs the random tests write for each case")
+
+// seedCount returns how many logs a random test writes: weight times -seeds, or a fifth of that in a short run.
+func seedCount(weight int) uint64 {
+	all := weight * *seeds
+	return uint64(testenv.Rounds(all, max(all/5, 1)))
+}
 
 func TestHealthyLogTakesNoRoom(t *testing.T) {
 	var l Log
@@ -126,7 +133,7 @@ func analyze(t *testing.T, log []byte) {
 }
 
 func TestDamagedNumbers(t *testing.T) {
-	for seed := range uint64(*seeds * 10) {
+	for seed := range seedCount(10) {
 		analyze(t, Damaged(seed))
 	}
 }

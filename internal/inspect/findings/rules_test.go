@@ -337,7 +337,7 @@ var peerCases = []struct {
 func TestPeers(t *testing.T) {
 	for _, c := range peerCases {
 		t.Run(c.name, func(t *testing.T) {
-			for seed := range uint64(*seeds) {
+			for seed := range seedCount(1) {
 				var l Log
 				c.write(newTraffic(seed), threePods(&l))
 				if seed == 0 {

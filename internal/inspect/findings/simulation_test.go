@@ -321,7 +321,7 @@ func (s *simulation) report(t *testing.T, seed uint64) *Report {
 
 func TestSimulatedHealthyRuns(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(*seeds * 10) {
+	for seed := range seedCount(10) {
 		r := newSimulation(seed).report(t, seed)
 		if len(r.Findings) > 0 || r.Checks[Accounted] != OK {
 			t.Errorf("seed %d: got %+v %v, want no findings and accounted ok", seed, r.Findings, r.Topics[0].Reasons)
@@ -334,7 +334,7 @@ func TestSimulatedFaults(t *testing.T) {
 	for _, fault := range faults {
 		t.Run(fault.name, func(t *testing.T) {
 			t.Parallel()
-			for seed := range uint64(*seeds * 2) {
+			for seed := range seedCount(2) {
 				s := newSimulation(seed, fault.name)
 				r := s.report(t, seed)
 
@@ -370,7 +370,7 @@ func TestSimulatedFaults(t *testing.T) {
 
 func TestSimulatedMixesOfFaults(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(*seeds * 10) {
+	for seed := range seedCount(10) {
 		var names []string
 		for _, i := range rand.New(rand.NewPCG(seed, 8)).Perm(len(faults))[:3] {
 			names = append(names, faults[i].name)
@@ -429,7 +429,7 @@ func (s *simulation) brokers() (survey *sharelag.Snapshot, waiting, unseen int64
 // The faults here last until the end, and leave no line in the log. Only the brokers show them.
 func TestSimulatedFaultsThatSilenceTheLog(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(*seeds * 6) {
+	for seed := range seedCount(6) {
 		fault := []string{"none", "all hang", "no proxies"}[seed%3]
 		s := newSimulation(seed, fault)
 		s.to = simulated

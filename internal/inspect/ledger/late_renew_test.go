@@ -9,6 +9,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
 	"github.com/ackproxy/ackproxy/internal/testkit/logtest"
+	"github.com/ackproxy/ackproxy/internal/testkit/testenv"
 )
 
 // lostBy returns whether the ledger and the story call a record lost.
@@ -97,7 +98,7 @@ func lateRenewHistory(rng *rand.Rand) (l *logtest.Log, lost bool) {
 
 func TestLateRenewRevivesNothing(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(500) {
+	for seed := range uint64(testenv.Rounds(500, 100)) {
 		l, want := lateRenewHistory(rand.New(rand.NewPCG(seed, 1)))
 		if byLedger, byStory := lostBy(parse(t, l), 0); byLedger != want || byStory != want {
 			t.Fatalf("seed %d: the record is lost by the ledger: %v, and by its story: %v; want %v:\n%s",

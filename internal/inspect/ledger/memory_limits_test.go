@@ -8,6 +8,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
 	"github.com/ackproxy/ackproxy/internal/inspect/timeline"
 	"github.com/ackproxy/ackproxy/internal/testkit/logtest"
+	"github.com/ackproxy/ackproxy/internal/testkit/testenv"
 )
 
 // counted counts what a Ledger really keeps.
@@ -58,7 +59,7 @@ func TestMemoryIsCounted(t *testing.T) {
 	small.Limits.Usage = Usage{Ranges: 200, Cells: 100, Runs: 400, Marks: 100, SequenceRuns: 10}
 	small.Limits.Outcomes = 50
 	small.readAndCount(t, []byte(l.String()))
-	for seed := range uint64(20) {
+	for seed := range uint64(testenv.Rounds(20, 5)) {
 		New(Options{}).readAndCount(t, logtest.Damaged(seed))
 		New(Options{Window: time.Minute, KeepRecords: true}).readAndCount(t, logtest.Damaged(seed))
 	}

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/ackproxy/ackproxy/internal/testkit/logtest"
+	"github.com/ackproxy/ackproxy/internal/testkit/testenv"
 	"github.com/ackproxy/ackproxy/internal/util/micros"
 )
 
@@ -23,7 +24,7 @@ func TestViewLacksWhatChangesALedger(t *testing.T) {
 // The truth of a random log says what each offset has come to. Views in between must not change that.
 func TestBalanceOfRandomLogs(t *testing.T) {
 	const batches = 100
-	for seed := range uint64(10) {
+	for seed := range uint64(testenv.Rounds(10, 4)) {
 		l, truth := logtest.Random(seed, batches)
 		want := Balance{Lost: int64(len(truth["lost"]))}
 		for offset := range maps.Keys(truth["rejected"]) {

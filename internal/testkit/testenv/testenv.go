@@ -47,6 +47,15 @@ func Rounds(all, fewer int) int {
 	return all
 }
 
+// InTurn returns the variants that one round of a test tries: all of them, or only the one whose turn it is, wherever
+// Rounds would return fewer rounds.
+func InTurn[T any](variants []T, round int) []T {
+	if testing.Short() || Quick() {
+		return []T{variants[round%len(variants)]}
+	}
+	return variants
+}
+
 // Go returns a command of the Go tool, for a test that builds or runs a program of this module.
 func Go(t testing.TB, args ...string) *exec.Cmd {
 	t.Helper()

@@ -131,7 +131,8 @@ func TestFlipAnyByte(t *testing.T) {
 			rest = slices.Delete(rest, flipped, flipped+1)
 		}
 
-		for _, mask := range []byte{1, 16, 128, 255, max(whole[at], 1)} {
+		masks := []byte{1, 16, 128, 255, max(whole[at], 1)}
+		for _, mask := range testenv.InTurn(masks, at) {
 			b := slices.Clone(whole)
 			b[at] ^= mask
 			s, q := reopen(t, b)
@@ -159,7 +160,7 @@ func TestTornIsQuiet(t *testing.T) {
 	t.Parallel()
 	whole, starts := image("first", "", strings.Repeat("second ", 20))
 	for cut := 0; cut <= len(whole); cut++ {
-		for _, zeros := range []int{0, 1, 100, 5000} {
+		for _, zeros := range testenv.InTurn([]int{0, 1, 100, 5000}, cut) {
 			if zeros == 1 && slices.Contains(append(slices.Clone(starts), len(whole)), cut+1) {
 				continue // all bytes are there, but the last one is wrong
 			}

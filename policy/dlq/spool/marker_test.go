@@ -39,8 +39,8 @@ func TestDamageAnywhere(t *testing.T) {
 		places = append(places, at-512, at-1, at, at+frameHeaderSize)
 	}
 
-	for _, size := range []int{1, 24, 512, 70_000} {
-		for _, at := range places {
+	for i, at := range places {
+		for _, size := range testenv.InTurn([]int{1, 24, 512, 70_000}, i+i/4) {
 			at = min(max(at, 0), len(whole)-1)
 			to := min(at+size, len(whole))
 			for what, spoil := range wrong {

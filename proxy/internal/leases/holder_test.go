@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/internal/testkit/testenv"
 	"github.com/ackproxy/ackproxy/policy"
 )
 
@@ -118,7 +119,7 @@ func TestRedeliveryOvertakesItsRelease(t *testing.T) {
 // A member that fetches over several connections has the latest delivery of each offset.
 func TestLeasesOfSeveralConnectionsAreMerged(t *testing.T) {
 	const offsets = 30
-	for seed := range uint64(200) {
+	for seed := range uint64(testenv.Rounds(200, 50)) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		s := New(0, nil)
 		now := clock(s)

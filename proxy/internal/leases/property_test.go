@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/internal/testkit/testenv"
 	"github.com/ackproxy/ackproxy/policy"
 )
 
@@ -76,7 +77,7 @@ func (m model) end(before time.Time) {
 // TestStoreAgainstModel applies the same operations to a tracker and to the model, and compares their whole state after
 // each one.
 func TestStoreAgainstModel(t *testing.T) {
-	for seed := range uint64(300) {
+	for seed := range uint64(testenv.Rounds(300, 60)) {
 		rnd := rand.New(rand.NewPCG(seed, 1))
 		now := time.Now()
 		s := New(0, nil)

@@ -10,6 +10,7 @@ import (
 
 	kubernetes "sigs.k8s.io/yaml"
 
+	"github.com/ackproxy/ackproxy/internal/testkit/testenv"
 	"github.com/ackproxy/ackproxy/internal/util/files/filestest"
 )
 
@@ -53,7 +54,7 @@ func randomPod(r *rand.Rand) string {
 // Without the additions, the output means to Kubernetes what the input meant. It has all comments, and the same order.
 func TestOnlyAdditions(t *testing.T) {
 	comment, key := regexp.MustCompile(`# comment \d+\.`), regexp.MustCompile(`key_\w+`)
-	for seed := uint64(0); seed < 500 && !t.Failed(); seed++ {
+	for seed := uint64(0); seed < uint64(testenv.Rounds(500, 80)) && !t.Failed(); seed++ {
 		in := randomPod(rand.New(rand.NewPCG(seed, 0)))
 		out := mustInject(t, in).Manifest
 		got := mustMean(t, out)

@@ -17,6 +17,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/auditformat/auditdigest"
 	"github.com/ackproxy/ackproxy/internal/inspect/source"
 	"github.com/ackproxy/ackproxy/internal/testkit/logtest"
+	"github.com/ackproxy/ackproxy/internal/testkit/testenv"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/audit"
 )
@@ -470,9 +471,10 @@ func BenchmarkRuns(b *testing.B) {
 
 func TestManyRuns(t *testing.T) {
 	t.Parallel()
-	r := clitest.Reading(manyRuns(20_000), "audit", "verify", "-")
-	if r.Status != 0 || !strings.Contains(r.Out, "of 60000 lines") || strings.Count(r.Out, "\n") > 50 {
-		t.Errorf("verify: got status %d, want 0 and at most 50 lines about 60000 events: %.2000s%s",
+	runs := testenv.Rounds(20_000, 4000)
+	r := clitest.Reading(manyRuns(runs), "audit", "verify", "-")
+	if r.Status != 0 || !strings.Contains(r.Out, fmt.Sprintf("of %d lines", 3*runs)) || strings.Count(r.Out, "\n") > 50 {
+		t.Errorf("verify: got status %d, want 0 and at most 50 lines about all events: %.2000s%s",
 			r.Status, r.Out, r.Err)
 	}
 }

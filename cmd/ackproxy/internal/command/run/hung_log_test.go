@@ -17,8 +17,9 @@ import (
 	"github.com/ackproxy/ackproxy/internal/testkit/testenv"
 )
 
-// withHungReader starts a proxy whose standard output and error go to one full pipe. It has dropped lines of its log.
-func withHungReader(t *testing.T) (p *clitest.Instance, output *os.File) {
+// withHungReader starts a proxy whose standard output and error go to one full pipe. With untilDropped, the
+// queue of its log has overflowed too, which takes thousands of connections.
+func withHungReader(t *testing.T, untilDropped bool) (p *clitest.Instance, output *os.File) {
 	port := testkit.Ports(t, 3)
 	p = &clitest.Instance{T: t, Address: fmt.Sprint("127.0.0.1:", port), Admin: fmt.Sprint("127.0.0.1:", port+1)}
 	p.Cmd = clitest.Command(t, "run", "--listen", p.Address, "--admin", p.Admin, "--broker-ports", fmt.Sprint(port+2),
@@ -59,7 +60,7 @@ func withHungReader(t *testing.T) (p *clitest.Instance, output *os.File) {
 		}
 
 		_, metrics := p.Get("/metrics")
-		return dropped.MatchString(metrics)
+		return !untilDropped || dropped.MatchString(metrics)
 	})
 	return p, output
 }
@@ -84,7 +85,7 @@ func TestHungReaderOfTheLog(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			p, output := withHungReader(t)
+			p, output := withHungReader(t, signals == nil || !testing.Short())
 			p.Answers("/livez", 200)
 
 			if signals == nil {

@@ -9,6 +9,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/inspect/findings"
 	"github.com/ackproxy/ackproxy/internal/inspect/source"
 	"github.com/ackproxy/ackproxy/internal/testkit/logtest"
+	"github.com/ackproxy/ackproxy/internal/testkit/testenv"
 )
 
 func TestNoAnswerIsOKWithUnreadLines(t *testing.T) {
@@ -54,7 +55,7 @@ func addShortLived(f *feed, first, end, partitions int) {
 func TestShortLivedGroupsAreForgotten(t *testing.T) {
 	t.Parallel()
 	f := feedOf(t)
-	addShortLived(f, 0, 2500, 1)
+	addShortLived(f, 0, testenv.Rounds(2500, 1200), 1)
 	if m := f.model; m.windows.Len() != keptAnyway || m.members.Len() != keptAnyway || m.facts.Len() > 2*keptAnyway {
 		t.Errorf("%d windows, %d members, %d groups", m.windows.Len(), m.members.Len(), m.facts.Len())
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/inspect/source"
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
 	"github.com/ackproxy/ackproxy/internal/testkit/logtest"
+	"github.com/ackproxy/ackproxy/internal/testkit/testenv"
 )
 
 // simulation plays a broker with members behind proxies whose clocks differ. It knows the true state of each offset.
@@ -102,7 +103,7 @@ func (s *simulation) files() []string {
 // repeated. Only a crash may make a state unknown.
 func TestAnyOrderOfFiles(t *testing.T) {
 	seen := map[story.State]int{}
-	for seed := range uint64(200) {
+	for seed := range uint64(testenv.Rounds(200, 40)) {
 		s, m, crash := simulate(seed), newModel(), seed%4 == 0
 		if crash {
 			s.proxies[0].Crash(s.Float64() * s.now)

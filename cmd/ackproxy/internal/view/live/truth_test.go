@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
+	"github.com/ackproxy/ackproxy/internal/testkit/testenv"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
@@ -196,7 +197,7 @@ func (b *broker) ack(by string, first, last int, kind, had, verdict string) stri
 // each one. The model may miss the beginning.
 func TestPageAgreesWithExplain(t *testing.T) {
 	seen := map[story.State]int{}
-	for seed := range uint64(100) {
+	for seed := range uint64(testenv.Rounds(100, 12)) {
 		b := broker{gaps: seed%4 == 0, rnd: rand.New(rand.NewPCG(seed, 2)), now: time.Date(2026, 1, 15, 9, 0, 0, 0, time.UTC)}
 		m, d := newModel(), diary{of: map[windowKey]map[int64][]*story.Event{}}
 		var log []string
