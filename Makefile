@@ -24,7 +24,7 @@ export CGO_ENABLED := 0
 export GOFLAGS := $(shell go env GOFLAGS) -trimpath -buildvcs=false
 # Neither releases nor tests use debug information. Stack traces and profiles keep their lines without it.
 GOFLAGS += -gcflags=all=-dwarf=false -ldflags=-w
-# The compiler and the linker collect garbage less often. An exported GOGC would also change the programs under test.
+# The compiler and the linker collect garbage less often.
 GOFLAGS += '-toolexec=env GOGC=300'
 
 EVERYDAY := build install image test test-race test-all compat lint lint-scripts docs golden bench
