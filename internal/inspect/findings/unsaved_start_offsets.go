@@ -49,7 +49,7 @@ func describePauseRisks(t *ledger.Topic, risk ledger.PauseRisk) (reasons []strin
 	if risk.Skipped != nil {
 		reasons = append(reasons,
 			fmt.Sprintf("After a pause or a rate limit, the group has begun behind %s in %s, where it had no saved start offset. Unless a log is missing, it has skipped them. "+
-				"To bring them back, replay the list of --records lost with --include skipped_in_pause. "+
+				"To recover them, replay the list of --records lost with --include skipped_in_pause. "+
 				"Or remove all members (ackproxy pause --all-out), and reset the offsets of just these partitions to %s. That also repeats the later records there.",
 				english.GroupedCount(risk.Offsets, "offset"), partitions(risk.Skipped), since))
 	}

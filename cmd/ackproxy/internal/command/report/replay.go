@@ -91,7 +91,7 @@ func (o *options) findRecoveries(cmd *cobra.Command, a *analysis, r *findings.Re
 		}
 
 		if t.SkippedInPause > 0 {
-			add(ledger.OutcomeLost, "To bring back what group %s has skipped in %s during a pause:")
+			add(ledger.OutcomeLost, "To replay what group %s has skipped in %s during a pause:")
 		}
 		if t.Spooled > 0 {
 			add(ledger.OutcomeSpooled, "If the spool with the dead letters of group %s from %s is lost:")

@@ -65,7 +65,7 @@ Exit codes:
 	f.StringVar(&o.auditTopic, "audit-topic", defaultAuditTopic, "name of the audit `TOPIC`")
 	f.BoolVar(&o.writesHistory, "write-history", false, "let a proxy write to the shared history of replays")
 	f.StringVar(&o.brokers, "bootstrap-server", "",
-		"brokers for kafka-acls.sh, as `ADDR,ADDR` (default those of the file)")
+		"brokers for kafka-acls.sh, as `ADDR,ADDR` (default: the brokers in the file)")
 	f.StringVar(&o.adminProperties, "command-config", "", "an administrator's properties `FILE`, for kafka-acls.sh")
 	return cmd
 }
