@@ -41,6 +41,7 @@ type ArmRequest struct {
 
 // Check validates all of the request but its faults.
 func (r *ArmRequest) Check() error {
+	isKnownPhase := r.Phase == "request" || r.Phase == "response"
 	switch {
 	case !(r.Seconds > 0 && r.Seconds <= chaos.Longest.Seconds()):
 		return fmt.Errorf("--for: write more than 0 and at most %s", settings.FormatDuration(chaos.Longest))
@@ -52,7 +53,7 @@ func (r *ArmRequest) Check() error {
 		return errors.New("--group, --topic: a name is empty")
 	case r.Error != "" && r.Scenario != "":
 		return errors.New("write a scenario or --error, but not both")
-	case r.Phase != "" && (r.Error == "" || r.Phase != "request" && r.Phase != "response"):
+	case r.Phase != "" && (r.Error == "" || !isKnownPhase):
 		return errors.New("--phase: write request or response, and only with --error")
 	}
 	return nil

@@ -134,7 +134,8 @@ func (a *App) awaitFault(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	for key := range r.Form {
-		if key != "wait" && key != "rule" && (key != "scenario" || r.FormValue(key) != "latest") {
+		isLatestScenario := key == "scenario" && r.FormValue(key) == "latest"
+		if key != "wait" && key != "rule" && !isLatestScenario {
 			http.Error(w, "the parameters are wait=TIME, rule=NAME and scenario=latest", http.StatusBadRequest)
 			return
 		}
