@@ -11,7 +11,7 @@ import (
 func (a *App) ownAccess() (options []kgo.Opt) {
 	if c := a.config.UpstreamAccess(); c != nil {
 		cluster := kafkaclient.WithBackoff(*c, new(backoff.Urgency))
-		options, _ = cluster.Options("ackproxy-page") // its owner reports the error
+		options, _ = cluster.Options("ackproxy-page") // the policy or sink with these settings reports the error
 	}
 	return options
 }

@@ -29,7 +29,7 @@ type AdminServer struct {
 	http     http.Server
 }
 
-// newAdminServer returns a server for ln. It answers nothing until serve is called.
+// newAdminServer returns a server for ln. It handles no request until Serve is called.
 func newAdminServer(ln net.Listener, a *App) *AdminServer {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) { answerProbe(w, a.watchdog.Err()) })
@@ -128,7 +128,7 @@ func (a *App) about() live.About {
 		Brokers: len(a.server.Listeners()) - 1, Version: buildinfo.ReadVersion().Version, Bootstrap: a.server.Addr()}
 }
 
-// Serve serves until close is called, and then returns nil.
+// Serve serves until Close is called, and then returns nil.
 func (s *AdminServer) Serve() error {
 	if err := s.http.Serve(s.listener); !errors.Is(err, http.ErrServerClosed) {
 		return fmt.Errorf("the admin server: %w", err)

@@ -24,7 +24,7 @@ type ArmRequest struct {
 	Name     string   `json:"name"`
 	Scenario string   `json:"scenario"`        // the text of the scenario, or the name of a built-in one
 	Error    string   `json:"error,omitempty"` // in place of Scenario
-	Phase    string   `json:"phase,omitempty"` // of Error
+	Phase    string   `json:"phase,omitempty"` // when Error is injected: request or response
 	Groups   []string `json:"groups"`
 	Topics   []string `json:"topics"`
 	Seconds  float64  `json:"seconds"`
@@ -59,7 +59,7 @@ func (r *ArmRequest) Check() error {
 	return nil
 }
 
-// Narrow limits the scenario to the groups and topics of the request, and reports rules that would strike everyone.
+// Narrow limits the scenario to the groups and topics of the request, and reports rules that would affect every client.
 func (r *ArmRequest) Narrow(s *chaos.Scenario, m *settings.Mistakes) {
 	s.Narrow(r.Groups, r.Topics)
 	if r.everyone {

@@ -126,7 +126,7 @@ func (a *App) armChaos(w http.ResponseWriter, r *http.Request, times *atomic.Int
 	writeStatus(w, status)
 }
 
-// awaitFault answers once each rule of the armed scenario has injected a fault. Anything else is an HTTP error, so that a test cannot overlook it.
+// awaitFault responds once each rule of the armed scenario has injected a fault. Anything else is an HTTP error, so that a test cannot overlook it.
 func (a *App) awaitFault(w http.ResponseWriter, r *http.Request) {
 	wait, err := settings.ParseDuration(cmp.Or(r.FormValue("wait"), "0s"))
 	if err != nil || wait < 0 || wait > chaos.Longest {
@@ -165,7 +165,7 @@ func (a *App) awaitFault(w http.ResponseWriter, r *http.Request) {
 	http.Error(w, "the request was cancelled", http.StatusServiceUnavailable)
 }
 
-// missingFaults explains the rules that have not struck as they say. If only is not empty, it names the one rule that counts.
+// missingFaults explains the rules that have not injected their fault in full. If onlyRule is not empty, it names the one rule that counts.
 func missingFaults(rules []chaos.Count, only string) string {
 	if only != "" && !slices.ContainsFunc(rules, func(c chaos.Count) bool { return c.Rule == only }) {
 		return "the scenario has no such rule"

@@ -31,7 +31,7 @@ func (a *App) downPolicy() string {
 	return ""
 }
 
-// auditLimit writes a line about a limit on fetches. The members come last, so that their names cannot take the room of the rest.
+// auditLimit writes an event about a limit on fetches. The members come last, so that their names cannot crowd out the rest.
 func (a *App) auditLimit(kind string, c *event.Control) {
 	a.pauses.note(c)
 	fields := []audit.Field{{Name: "reason", Value: c.Reason}, {Name: "from", Value: c.From}}

@@ -124,8 +124,7 @@ func coverage(c config.Config) seen {
 	return s
 }
 
-// hiddenKeys names the API keys that are removed from ApiVersions answers, because they could carry acknowledgements
-// that the proxy cannot read.
+// hiddenKeys names the API keys that are removed from ApiVersions responses, because they could carry acknowledgements that the proxy cannot read.
 func hiddenKeys(c config.Config) string {
 	txn := c.Protocol.TxnShareAcknowledge
 	var keys []string

@@ -25,7 +25,7 @@ type loginProbe struct {
 	required bool
 }
 
-// requiresLogin returns the latest answer, and asks in the background if that is old.
+// requiresLogin returns the latest result, and queries a broker in the background if that is old.
 func (p *loginProbe) requiresLogin() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
