@@ -71,7 +71,7 @@ type auditedRule struct {
 
 	Note  string    `json:"note,omitempty"`
 	Until time.Time `json:"until,omitzero"`
-	// Groups is absent if the rule is for all groups, or names too many for the line.
+	// Groups is absent if the rule is for all groups, or names too many for one event.
 	Groups []pattern.Pattern `json:"groups,omitempty"`
 }
 
@@ -83,7 +83,7 @@ func auditedGroups(groups []pattern.Pattern) []pattern.Pattern {
 	return groups
 }
 
-const rulesInLine = 3 << 10 // bytes; a larger set takes several lines
+const rulesInLine = 3 << 10 // a larger set takes several events
 
 // announceRules logs and audits a set of rules that takes effect.
 func (a *App) announceRules(p *rules.Policy, set *rules.Set) {

@@ -50,7 +50,7 @@ func appendRegular(paths []string, path string) []string {
 // keptBytesPerRecord is what rotate.max_total needs for a record that is delivered alone. docs/sizing.md has the method.
 const keptBytesPerRecord = 100
 
-// announceHistory says how much each audit file keeps.
+// announceHistory logs how much each audit file keeps.
 func (a *App) announceHistory() {
 	for _, s := range a.config.Audit.Sinks {
 		r := s.Rotate

@@ -73,5 +73,5 @@ func (a *App) countHeld(byGroup map[string]*proxystatus.Held) {
 	}
 }
 
-// shortName keeps a name that a client has chosen from taking the room of a line.
+// shortName keeps a name that a client has chosen from filling an audit event.
 func shortName(name string) string { return fmt.Sprintf("%.100s", name) }

@@ -22,14 +22,14 @@ type stockLimit struct {
 
 var stockLimits = []stockLimit{
 	{"audit", "type: stdout", true, func(p *config.Policy, _ *config.Config) bool {
-		sinks, _ := audit.ReadConfig(p.Config) // checkAudit reports the mistakes
+		sinks, _ := audit.ReadConfig(p.Config) // checkAudit reports the errors
 		return slices.ContainsFunc(sinks, func(s audit.Sink) bool { return s.Type == audit.Stdout })
 	}, "a plugin cannot write to standard output"},
 	{"audit", "intents: required", false, func(_ *config.Policy, c *config.Config) bool {
 		return c.Audit.Journal.Intents == audit.IntentsRequired
 	}, "a plugin learns of an acknowledgement only after the broker, so a kill can lose the audit event"},
 	{"dlq", "infer: true", true, func(p *config.Policy, c *config.Config) bool {
-		parsed, _ := dlq.ParseWithUpstream(p.Config, c.Upstream.Client()) // checkDLQ reports the mistakes
+		parsed, _ := dlq.ParseWithUpstream(p.Config, c.Upstream.Client()) // checkDLQ reports the errors
 		return parsed.Infer
 	}, "a plugin can read delivered records only during a decision"},
 }

@@ -1,4 +1,4 @@
-// Package cli has what commands share: exit statuses, output formats and flags.
+// Package cli has what commands share: exit statuses, output formats and flags. Start with Execute and ExitError.
 package cli
 
 import (
@@ -65,7 +65,7 @@ func (p *printer) Write(b []byte) (int, error) {
 	return n, err
 }
 
-// Execute runs one command line and returns its exit status. An error that is not an *Exit comes from cobra, and means that the command line is wrong.
+// Execute runs one command line and returns its exit status. An error that is not an *ExitError comes from cobra, and means that the command line is wrong.
 func Execute(root *cobra.Command, args []string, in io.Reader, out, errs io.Writer) int {
 	root.SetArgs(args)
 	root.SetIn(in)

@@ -1,5 +1,4 @@
-// Package embedded starts the brokers that run inside a command. They are franz-go's kfake, mended in two ways on which pauses, rates
-// and take-outs rely. As on Kafka, a fetch for no records delivers none, and a member that leaves its group keeps its records.
+// Package embedded starts the brokers that run inside a command. They are franz-go's kfake, patched in two ways on which pauses, rates and member removals rely. As on Kafka, a fetch for no records delivers none, and a member that leaves its group keeps its records.
 package embedded
 
 import (
@@ -13,7 +12,7 @@ import (
 	"github.com/ackproxy/ackproxy/codec"
 )
 
-// renewVersion is the first version of ShareFetch that can be a renewal. Its answer has the form of version 1.
+// renewVersion is the first version of ShareFetch that can be a renewal. Its response has the form of version 1.
 const renewVersion = 2
 
 // NewCluster starts brokers. The caller must close them.

@@ -25,7 +25,7 @@ import (
 const (
 	syncEvery     = 100 * time.Millisecond
 	gatherTimeout = 2 * time.Second
-	giveUpTime    = 500 * time.Millisecond // for a plugin to say what it has not written
+	giveUpTime    = 500 * time.Millisecond // time for a plugin to report what it has not written
 	groupLifetime = 5 * time.Minute        // how long after a delivery the group's limit is exchanged
 	maxEvents     = 8 << 10                // that wait for a plugin
 	maxGroups     = 16 << 10
@@ -44,7 +44,7 @@ type Client struct {
 	syncing    sync.Mutex // keeps updates in order, and guards unsent
 	unsent     *Update    // the process had ended, so the next one gets it
 
-	// stop sets these before the host calls Stopping.
+	// stopPlugin sets these before the host calls Stopping.
 	stopContext context.Context
 	stopErr     error
 
@@ -236,7 +236,7 @@ func detached(d policy.Delivery) policy.Delivery {
 	return d
 }
 
-// Gather implements prometheus.Gatherer. A plugin that does not answer has no metrics, and must not fail the scrape.
+// Gather implements prometheus.Gatherer. A plugin that does not respond has no metrics, and must not fail the scrape.
 func (c *Client) Gather() (families []*dto.MetricFamily, err error) {
 	ctx, cancel := context.WithTimeout(context.Background(), gatherTimeout)
 	defer cancel()

@@ -41,7 +41,7 @@ func (l RemoteLog) Reopen() {
 	l.next.Reopen = true
 }
 
-// LinesWait implements Log. It is as of the plugin's latest answer.
+// LinesWait implements Log. It is as of the plugin's latest status.
 func (l RemoteLog) LinesWait() bool { return l.Ready() == nil && l.status.Load().LinesWait }
 
 // Close implements Log. If the process has just ended, the next one gets the outcomes that wait.
@@ -53,7 +53,7 @@ func (l RemoteLog) Close(ctx context.Context) error {
 	return l.stop(ctx)
 }
 
-// RemoteLetters is the Letters of a stock plugin.
+// RemoteLetters is the DLQ of a stock plugin.
 type RemoteLetters struct {
 	*Client
 	StateDir string
@@ -79,13 +79,13 @@ func (l RemoteLetters) Lapsed(e *policy.Lapse) {
 	}
 }
 
-// DeliveryLimit implements Letters.
+// DeliveryLimit implements DLQ.
 func (l RemoteLetters) DeliveryLimit(group string) (limit int, known bool) {
 	limit, known = l.status.Load().Limits[group]
 	return limit, known
 }
 
-// Waiting implements Letters.
+// Waiting implements DLQ.
 func (l RemoteLetters) Waiting() (bytes int64, age time.Duration, refused int) {
 	s := l.status.Load()
 	return s.SpoolBytes, s.SpoolAge, s.Refused
@@ -102,13 +102,13 @@ func (l RemoteLetters) Spool() proxystatus.Letters {
 	return letters
 }
 
-// Flush implements Letters. If the process ends meanwhile, the next one continues.
+// Flush implements DLQ. If the process ends meanwhile, the next one continues.
 func (l RemoteLetters) Flush(ctx context.Context) { l.await(ctx, "Flush") }
 
-// RetryRefused implements Letters.
+// RetryRefused implements DLQ.
 func (l RemoteLetters) RetryRefused(ctx context.Context) { l.await(ctx, "RetryRefused") }
 
-// await calls a method of the Server that delivers letters, and takes the reports about them.
+// await calls a method of the Server that delivers dead letters, and takes the reports about them.
 func (l RemoteLetters) await(ctx context.Context, method string) {
 	flush := func() error {
 		return errors.Join(l.exchange(), l.call(method, struct{}{}, nil), l.exchange())
@@ -121,7 +121,7 @@ func (l RemoteLetters) await(ctx context.Context, method string) {
 // closeTimeout is a little more than the policy waits for its work in the background.
 const closeTimeout = 4 * time.Second
 
-// Close implements Letters.
+// Close implements DLQ.
 func (l RemoteLetters) Close() error {
 	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 	defer cancel()
