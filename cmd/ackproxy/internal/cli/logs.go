@@ -103,7 +103,8 @@ type LogInput struct {
 
 // Stdin reports whether the log comes from standard input alone.
 func (in LogInput) Stdin(cmd *cobra.Command) bool {
-	return slices.Equal(in.Files, []string{"-"}) || len(in.Files) == 0 && in.Admin == "" && piped(cmd.InOrStdin())
+	namesNoLog := len(in.Files) == 0 && in.Admin == ""
+	return slices.Equal(in.Files, []string{"-"}) || (namesNoLog && piped(cmd.InOrStdin()))
 }
 
 // Open returns the log: files, standard input, or else the events of a running proxy. The caller must close it.

@@ -90,7 +90,8 @@ func same(a, b string) bool {
 func clash(a, b string) bool {
 	ha, pa, errA := net.SplitHostPort(a)
 	hb, pb, errB := net.SplitHostPort(b)
-	return same(a, b) || errA == nil && errB == nil && pa == pb && (everywhere(ha) || everywhere(hb))
+	isSamePort := errA == nil && errB == nil && pa == pb
+	return same(a, b) || (isSamePort && (everywhere(ha) || everywhere(hb)))
 }
 
 func everywhere(host string) bool {

@@ -37,12 +37,13 @@ func (k *Kubectl) program() Program {
 // userArguments undoes what the plugin has done to a command line.
 func (k *Kubectl) userArguments(args []string) (kept []string) {
 	for i := 0; i < len(args); i++ {
+		isNextStdin := i+1 < len(args) && args[i+1] == "-"
 		switch arg := args[i]; {
 		case arg == "--":
 			return append(kept, args[i:]...)
 		case arg == "--context" || slices.Contains(ClusterFlags, arg):
 			i++
-		case k.RecordsFile != "" && arg == "--records" && i+1 < len(args) && args[i+1] == "-":
+		case k.RecordsFile != "" && arg == "--records" && isNextStdin:
 			kept = append(kept, Flag(arg, k.RecordsFile)...)
 			i++
 		default:
