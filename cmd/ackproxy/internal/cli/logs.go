@@ -25,8 +25,7 @@ func AddAdminFlag(cmd *cobra.Command, admin *string) {
 	cmd.Flags().StringVar(admin, "admin", "", "admin `ADDR` of the running proxy (default "+DefaultAdmin+")")
 }
 
-// OwnAdminURL returns the base URL for a value of --admin. Without one, it is that of the proxy on this machine: a sidecar has
-// another port if its application uses the usual one.
+// OwnAdminURL returns the base URL for a value of --admin. Without one, it returns the URL of the proxy on this machine: a sidecar has another port if its application uses the usual one.
 func OwnAdminURL(admin string) (string, error) {
 	base, err := settings.AdminURL(cmp.Or(admin, ownPort(os.Getenv("ACKPROXY_ADMIN_LISTEN"))))
 	if err != nil {

@@ -68,7 +68,7 @@ func (a *Audit) hasSink(typ string) bool {
 	return slices.ContainsFunc(a.Sinks, func(s audit.Sink) bool { return s.Type == typ })
 }
 
-// PrintsUnsent reports whether standard output gets the lines that cannot be sent at a stop, and no others.
+// PrintsUnsent reports whether standard output gets the events that cannot be sent at a stop, and no others.
 func (a *Audit) PrintsUnsent() bool { return a.Stdout == stdoutUnsent && !a.hasSink(audit.Stdout) }
 
 // UsesEnvelope reports whether standard output gets each audit event in an envelope.

@@ -20,7 +20,7 @@ func (l *loader) at(paths ...string) (origin, string) {
 	return origin{}, paths[0]
 }
 
-// check finds mistakes that concern several settings.
+// check finds errors that concern several settings.
 func (l *loader) check() {
 	if len(l.config.Upstream.Bootstrap) == 0 && !l.failed("upstream.bootstrap") {
 		o, path := l.at("upstream.bootstrap")

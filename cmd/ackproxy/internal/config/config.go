@@ -1,5 +1,4 @@
-// Package config reads the settings of ackproxy. Environment variables override the YAML file, and flags override both.
-// The package reports all mistakes at once, with their positions. It opens no sockets and never ends the process.
+// Package config reads the settings of ackproxy. Environment variables override the YAML file, and flags override both. The package reports all errors at once, with their positions. It opens no sockets and never ends the process. Start with Config and Load.
 package config
 
 import (

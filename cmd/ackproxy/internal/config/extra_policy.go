@@ -36,7 +36,7 @@ func (l *loader) addExtraPolicy() {
 		}
 		return
 	}
-	// The variable takes the place of a file, so that a mistake keeps its path inside the policy.
+	// The variable takes the place of a file, so that an error keeps its path inside the policy.
 	l.origins[policyPath(len(c.Policies), "")] = origin{file: cmp.Or(source.key, source.file), line: source.line, column: source.column}
 	c.Policies = append(c.Policies, *read)
 }
@@ -49,7 +49,7 @@ func inheritPayload(own, replaced json.RawMessage) json.RawMessage {
 		return own
 	}
 	if len(own) > 0 && json.Unmarshal(own, &ours) != nil {
-		return own // the policy names the mistake
+		return own // the policy names the error
 	}
 	merged := map[string]json.RawMessage{"payload": theirs["payload"]}
 	maps.Copy(merged, ours)

@@ -201,7 +201,7 @@ func (p *Instance) Dial() net.Conn {
 	return c
 }
 
-// Ask sends a request and reads its answer.
+// Ask sends a request and reads its response.
 func Ask(t *testing.T, c net.Conn, request []byte) []byte {
 	t.Helper()
 	if _, err := c.Write(request); err != nil {

@@ -10,7 +10,7 @@ const kubectlProgram = "kubectl ackproxy"
 
 // Kubectl describes the shell of a user who has started this process through the kubectl plugin.
 type Kubectl struct {
-	Flags       []string `json:"flags,omitempty"`   // of the plugin, such as --context and its value
+	Flags       []string `json:"flags,omitempty"`   // the plugin's flags, such as --context and its value
 	RecordsFile string   `json:"records,omitempty"` // the user's file that arrives as --records -
 }
 
