@@ -72,7 +72,8 @@ const maxDomain = 253 - len("broker-2147483647.")
 // UnmarshalText also accepts the forms of certificates and DNS zones: *.DOMAIN and DOMAIN with a final dot.
 func (d *Domain) UnmarshalText(b []byte) error {
 	text := strings.Trim(strings.TrimPrefix(strings.ToLower(strings.TrimSpace(string(b))), "*."), ".")
-	if text != "" && (len(text) > maxDomain || !domainName.MatchString(text+".") || net.ParseIP(text) != nil) {
+	isDomain := len(text) <= maxDomain && domainName.MatchString(text+".") && net.ParseIP(text) == nil
+	if text != "" && !isDomain {
 		return settings.InvalidValuef("write a DNS name in ASCII, without port or scheme, as in kafka.example.com", "%q is not a domain", b)
 	}
 	*d = Domain(text)

@@ -136,7 +136,8 @@ func (l *loader) readBudgets(defaults bool) *budgets {
 	}
 	for i := range l.config.Policies {
 		p := &l.config.Policies[i]
-		b.keeps = b.keeps || p.Implementation() == "" || p.Implementation() == "dlq" || p.Builtin == Rules
+		mayReadRecords := p.Implementation() == "" || p.Implementation() == "dlq" || p.Builtin == Rules
+		b.keeps = b.keeps || mayReadRecords
 		if p.Implementation() != "dlq" {
 			continue
 		}
@@ -195,7 +196,8 @@ func (l *loader) fitMemory(limit MemoryLimit) {
 		if refetches && c.Source != nil && d.policy.Timeout == 0 {
 			d.policy.Timeout = c.Budget + refetchTime
 		}
-		if refetches && c.Source == nil && !b.kept.set && !c.OmitPayload {
+		losesPayload := refetches && c.Source == nil && !c.OmitPayload
+		if losesPayload && !b.kept.set {
 			path := strings.TrimSuffix(d.memory.path, ".memory")
 			l.warn(l.around(path), path, fmt.Sprintf("%s lowers protocol.keep_records to %s and there is no source, so dead letters from larger fetches will have no payload",
 				limit, settings.FormatSize(protocol.KeepRecords)), "set source, or raise the limit")

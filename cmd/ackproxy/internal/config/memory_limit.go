@@ -47,7 +47,8 @@ func memoryLimit(cgroup memlimit.Provider, variable int64) (limit MemoryLimit, e
 	case err == nil && bytes < math.MaxInt64:
 		limit = ContainerLimit(int64(bytes))
 	}
-	if variable > 0 && variable < math.MaxInt64 && (limit.Go == 0 || variable < limit.Go) {
+	variableIsLimit := variable > 0 && variable < math.MaxInt64
+	if variableIsLimit && (limit.Go == 0 || variable < limit.Go) {
 		limit = MemoryLimit{Go: variable}
 	}
 	limit.Overridden = variable > 0
