@@ -14,7 +14,7 @@ import (
 
 // Memory has what follows from the memory limit, apart from settings. Without a limit, all of it is zero.
 type Memory struct {
-	AuditQueue    int64    // bytes of events that wait for their lines, in all audit logs; 0: the default of each
+	AuditQueue    int64    // bytes of events that wait to be encoded, in all audit logs; 0: the default of each
 	RecentLines   int64    // bytes of lines for the live page and tail; 0: the default
 	LargestBatch  int64    // bytes of a record batch that is fetched again, or of the window of its codec
 	LargestRecord int64    // bytes of a record in a compressed batch
@@ -81,7 +81,7 @@ func (d *letterBudgets) at(scale int) *dlq.Config {
 // budgets are all budgets of a configuration.
 type budgets struct {
 	buffered, kept budget
-	keeps          bool // a policy may read records; otherwise kept takes no memory
+	keeps          bool // a policy may read records; otherwise recordCache takes no memory
 	letters        []letterBudgets
 }
 
@@ -142,7 +142,7 @@ func (l *loader) readBudgets(defaults bool) *budgets {
 			continue
 		}
 		d := letterBudgets{policy: p, written: map[string]json.RawMessage{}}
-		d.config, _ = dlq.ParseWithUpstream(p.Config, l.config.Upstream.Client()) // checkPolicies has found no mistake
+		d.config, _ = dlq.ParseWithUpstream(p.Config, l.config.Upstream.Client()) // checkPolicies has found no error
 		if len(p.Config) > 0 && string(p.Config) != "null" {
 			_ = json.Unmarshal(p.Config, &d.written) // it has just been parsed
 		}
@@ -205,7 +205,7 @@ func (l *loader) fitMemory(limit MemoryLimit) {
 	}
 }
 
-// note returns the new size of a budget, and notes it if it is lower.
+// note returns the new size of a budget, and adds it to Lowered if it is lower.
 func (m *Memory) note(b budget, bytes int64) int64 {
 	if bytes < b.bytes {
 		m.Lowered = append(m.Lowered, b.path+"="+settings.FormatSize(bytes))

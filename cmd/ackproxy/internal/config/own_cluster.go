@@ -29,7 +29,7 @@ func (c *Config) ownClusters() (all []kafkaclient.Cluster) {
 		if p.Origin() != "dlq" {
 			continue
 		}
-		parsed, _ := dlq.ParseWithUpstream(p.Config, upstream) // a policy with mistakes has no addresses
+		parsed, _ := dlq.ParseWithUpstream(p.Config, upstream) // a policy with errors has no addresses
 		if parsed.Source != nil {
 			all = append(all, kafkaclient.Cluster(*parsed.Source))
 		}
@@ -61,7 +61,7 @@ func (c *Config) routingClusters() (all []kafkaclient.Cluster) {
 		if p.Origin() != "dlq" {
 			continue
 		}
-		parsed, _ := dlq.ParseWithUpstream(p.Config, c.Upstream.Client()) // a policy with mistakes has no clusters
+		parsed, _ := dlq.ParseWithUpstream(p.Config, c.Upstream.Client()) // a policy with errors has no clusters
 		for _, name := range slices.Sorted(maps.Keys(parsed.Clusters)) {
 			all = append(all, kafkaclient.Cluster(parsed.Clusters[name]))
 		}

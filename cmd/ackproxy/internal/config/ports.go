@@ -43,7 +43,7 @@ func (p BrokerPorts) ByID() map[int32]int {
 	return all
 }
 
-// checkBrokerPorts checks the ports of the brokers that the settings name. host and port are those of listen.bootstrap.
+// checkBrokerPorts checks the ports of the brokers that the settings name. host and port come from listen.bootstrap.
 func (l *loader) checkBrokerPorts(host, port string) {
 	c, taken := l.config, map[int]int32{}
 	ids := slices.AppendSeq(slices.Collect(maps.Keys(c.Upstream.Nodes)), maps.Keys(c.Listen.BrokerPorts.Nodes))

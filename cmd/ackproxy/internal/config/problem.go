@@ -15,7 +15,7 @@ const (
 	FromFlags       = "flags"
 )
 
-// Problem is one mistake, with its position and a hint.
+// Problem is one error, with its position and a hint.
 type Problem struct {
 	File    string `json:"file"`   // path of the file, FromEnvironment or FromFlags
 	Line    int    `json:"line"`   // from 1; 0 if there is none
@@ -42,7 +42,7 @@ func (p Problem) String() string {
 	return b.String()
 }
 
-// ProblemsIn returns the mistakes or the warnings of a file's text as problems.
+// ProblemsIn returns the errors or the warnings of a file's text as problems.
 func ProblemsIn(file string, found []*settings.Mistake) (all []Problem) {
 	for _, m := range found {
 		all = append(all, Problem{File: file, Line: m.Line, Column: m.Column, Key: m.Key, Problem: m.Problem, Hint: m.Hint})

@@ -24,7 +24,7 @@ func (c *Config) HasDeadLetters() bool { return slices.ContainsFunc(c.Policies, 
 
 func isDLQ(p Policy) bool { return p.Origin() == "dlq" }
 
-// Letters tells rules what the policies dlq do.
+// DLQSupport describes, for rules, which dead letters the dlq policies write.
 func (c *Config) Letters() (letters rules.DLQSupport) {
 	for _, p := range c.Policies {
 		if !isDLQ(p) {
@@ -59,13 +59,13 @@ func (l *loader) checkRules() {
 		if path := policyPath(i, "builtin"); slices.ContainsFunc(l.config.Policies[:i], isDLQ) {
 			l.add(l.around(path), path, "a Reject that a rule makes would get no dead letter, because dlq comes before it", "put dlq last")
 		}
-		c, _ := rules.ParseConfig(p.Config) // checkPolicies reports the mistakes
+		c, _ := rules.ParseConfig(p.Config) // checkPolicies reports the errors
 		l.checkRulesFile(p, c.File, policyPath(i, "config.file"))
 		l.checkRecordsKept(c.Rules)
 	}
 }
 
-// checkRulesFile reports mistakes at their lines in the file of a policy. path is the setting that names it.
+// checkRulesFile reports errors at their lines in the file of a policy. path is the setting that names it.
 func (l *loader) checkRulesFile(p Policy, file, path string) {
 	if file == "" {
 		return

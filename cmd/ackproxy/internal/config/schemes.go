@@ -7,7 +7,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/settings"
 )
 
-// applySchemes leaves host:port in all addresses. A scheme that says TLS turns it on, or is a mistake.
+// applySchemes leaves host:port in all addresses. A scheme that says TLS turns it on, or is an error.
 func (l *loader) applySchemes() {
 	listen := settings.HostPort(l.config.Listen.Bootstrap)
 	l.config.Listen.Bootstrap = ListenAddr(listen.Addr())

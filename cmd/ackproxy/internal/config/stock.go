@@ -11,8 +11,8 @@ import (
 // StockSettings is the configuration that a stock plugin gets. It has all of the proxy's, so that the same code can
 // assemble a policy in either process.
 type StockSettings struct {
-	Name  string // of the policy to run
-	Dir   string // that relative paths start from
+	Name  string // the policy to run
+	Dir   string // the directory that relative paths start from
 	Proxy Config
 }
 

@@ -24,7 +24,7 @@ var (
 type block struct {
 	text       string
 	key        int   // the offset of the word rules
-	afterColon int   // behind it
+	afterColon int   // the offset after its colon
 	dashes     []int // the start of the first line of each rule
 	items      []*yaml.Node
 }
