@@ -20,7 +20,8 @@ rules:
 func WithEnded(record []byte, ending []*rules.Rule) (*Document, error) {
 	var names, lines []string
 	add := func(r *rules.Rule, ended time.Time) {
-		if r.HoldsBacklog() && rules.IsRecentEnd(ended) && !slices.Contains(names, r.Name) && len(lines) < rules.MaxEnded {
+		causesSlowStart := r.HoldsBacklog() && rules.IsRecentEnd(ended)
+		if causesSlowStart && !slices.Contains(names, r.Name) && len(lines) < rules.MaxEnded {
 			names = append(names, r.Name)
 			lines = append(lines, endedLine(r, ended))
 		}

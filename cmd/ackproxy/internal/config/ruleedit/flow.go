@@ -61,7 +61,9 @@ func isSpace(c byte) bool { return c == ' ' || c == '\t' || c == '\r' || c == '\
 func closingQuote(text string, open int) int {
 	quote := text[open]
 	for at := open + 1; at < len(text); at++ {
-		if quote == '"' && text[at] == '\\' || quote == '\'' && strings.HasPrefix(text[at:], "''") {
+		isEscape := quote == '"' && text[at] == '\\'
+		isDoubledQuote := quote == '\'' && strings.HasPrefix(text[at:], "''")
+		if isEscape || isDoubledQuote {
 			at++
 		} else if text[at] == quote {
 			return at
