@@ -1,5 +1,4 @@
-// Package ruleedit adds rules to the text of a user's file, and removes them. All other bytes stay, so a rule that is added and
-// removed again leaves no trace. Each edit is checked with the proxy's own parser.
+// Package ruleedit adds rules to the text of a user's file, and removes them. All other bytes stay, so a rule that is added and removed again leaves no trace. Each edit is checked with the proxy's own parser. Start with Document.
 package ruleedit
 
 import (
@@ -34,7 +33,7 @@ type Document struct {
 // Mistakes is the error for a text that is no valid file of rules.
 type Mistakes []*settings.Mistake
 
-// Error names each mistake with its place.
+// Error names each error with its position.
 func (all Mistakes) Error() string {
 	var lines []string
 	for _, m := range all {

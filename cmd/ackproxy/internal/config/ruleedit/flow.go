@@ -9,13 +9,13 @@ import (
 // flow is a list in brackets, in YAML or JSON.
 type flow struct {
 	text  string
-	open  int // behind its [
+	open  int // the offset after the opening bracket
 	items []flowItem
 }
 
 type flowItem struct {
 	start, end int
-	comma      int // behind it; 0 if it has none
+	comma      int // the offset of the comma after the item; 0 if it has none
 }
 
 // findFlow finds the ends of the items, which the parser does not tell.

@@ -19,7 +19,7 @@ const PausePrefix = "pause:"
 // Pause is what "ackproxy pause" asks for.
 type Pause struct {
 	Group  string
-	Pod    string // takes its members out
+	Pod    string // the pod whose members are removed from the group
 	AllOut bool
 	Until  time.Time // zero: until it is resumed
 	NoEase bool
@@ -28,7 +28,7 @@ type Pause struct {
 
 var oddInName = regexp.MustCompile(`[^\w.-]`)
 
-// Name is that of the rule. It is the same for all pauses that replace each other: those of a group, and those of one pod in it.
+// Name returns the rule's name. Pauses that replace each other have the same name: all pauses of a group, or of one pod in it.
 func (p *Pause) Name() string {
 	const readable = 40
 	parts := []string{p.Group}
