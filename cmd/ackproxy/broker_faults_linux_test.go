@@ -153,7 +153,7 @@ func TestReplicasOfOwnTopics(t *testing.T) {
 			q := newQueue(t, kfake.NumBrokers(3))
 			q.ControlKey(int16(kmsg.CreateTopics), func(r kmsg.Request) (kmsg.Response, error, bool) {
 				if asked := r.(*kmsg.CreateTopicsRequest).Topics[0]; asked.ReplicationFactor != c.want {
-					t.Errorf("%s is created with %d replicas", asked.Topic, asked.ReplicationFactor)
+					t.Errorf("replicas of %s: got %d, want %d", asked.Topic, asked.ReplicationFactor, c.want)
 				}
 				return nil, nil, false
 			})

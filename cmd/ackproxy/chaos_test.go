@@ -53,11 +53,11 @@ func TestChaosTest(t *testing.T) {
 			out, err := clitest.Command(t, args...).Output()
 			var r consumertest.Result
 			if bad := json.Unmarshal(out, &r); bad != nil {
-				t.Fatalf("%v, %v: %s", bad, err, out)
+				t.Fatalf("decoding the result: %v (command error %v): %s", bad, err, out)
 			}
 			for _, check := range r.Checks {
 				if check.OK == (check.What == c.failed) {
-					t.Errorf("%+v", check)
+					t.Errorf("got check %+v, want only %q to fail", check, c.failed)
 				}
 			}
 			if r.OK != (c.failed == "") || r.OK != (err == nil) {
@@ -98,7 +98,7 @@ func TestChaosMistakes(t *testing.T) {
 	}
 	r := clitest.InProcess(t, "chaos", "test", file, "--", "true")
 	if want := file + ":3:17: rules[0].do.error: a rule cannot fake success"; r.Status != 2 || !strings.HasPrefix(r.Err, want) {
-		t.Errorf("status %d: %s", r.Status, r.Err)
+		t.Errorf("got status %d and %q, want 2 and the prefix %q", r.Status, r.Err, want)
 	}
 }
 
@@ -110,7 +110,7 @@ func TestScenarioOfFallbackParser(t *testing.T) {
 	}
 	r := clitest.InProcess(t, "chaos", "test", file, "--", "true")
 	if !strings.HasPrefix(r.Err, "warning: "+file+":2:") || !strings.Contains(r.Err, "fallback parser") {
-		t.Errorf("status %d: %s", r.Status, r.Err)
+		t.Errorf("got status %d and %q, want a warning about the fallback parser", r.Status, r.Err)
 	}
 }
 
@@ -126,7 +126,7 @@ func TestWithoutChaos(t *testing.T) {
 		return strings.Contains(string(out), "ackproxy/policy/chaos\n")
 	}
 	if !deps(".") || deps("-tags", "nochaos", ".") {
-		t.Error("policy/chaos is in the wrong one")
+		t.Error("want policy/chaos in the default build, and not in the nochaos build")
 	}
 	if out, err := testenv.Go(t, "list", "-export", "-tags", "nochaos", ".").CombinedOutput(); err != nil {
 		t.Errorf("%v\n%s", err, out)

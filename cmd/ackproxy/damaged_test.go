@@ -50,7 +50,7 @@ func TestDamagedPart(t *testing.T) {
 				}
 			}
 			if status := cli.Execute(newRootCmd(), []string{"audit", "export", part, good}, nil, io.Discard, io.Discard); status != 1 {
-				t.Errorf("export with %s, %s: status %d", name, how, status)
+				t.Errorf("export with %s, %s: got status %d, want 1", name, how, status)
 			}
 		}
 	}

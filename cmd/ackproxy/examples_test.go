@@ -188,7 +188,7 @@ func TestHelpExamples(t *testing.T) {
 				}
 			}
 			if status != 0 {
-				t.Errorf("status %d: %s", status, out)
+				t.Errorf("got status %d, want 0: %s", status, out)
 			}
 		})
 	}

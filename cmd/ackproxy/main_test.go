@@ -163,7 +163,7 @@ func TestBrokenPipe(t *testing.T) {
 	out.Close()
 	err = cmd.Wait()
 	if errs.Len() > 0 {
-		t.Errorf("wrote %q", errs.String())
+		t.Errorf("standard error: got %q, want nothing", errs.String())
 	}
 	if err == nil || cmd.ProcessState.ExitCode() != -1 {
 		t.Errorf("ended with %v, want the end by SIGPIPE", err)

@@ -39,7 +39,7 @@ func TestBuiltinAudit(t *testing.T) {
 	c.Close()
 	p.Signal(syscall.SIGTERM)
 	if status := p.Wait(); status != 0 {
-		t.Errorf("status %d", status)
+		t.Errorf("exit status: got %d, want 0", status)
 	}
 	for _, path := range []string{main, more} {
 		text, err := os.ReadFile(path)

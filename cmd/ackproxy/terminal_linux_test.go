@@ -47,7 +47,7 @@ func TestRunInTerminal(t *testing.T) {
 	}
 	line, err := bufio.NewReader(end).ReadString('\n')
 	if err != nil || !strings.Contains(line, "start") || strings.Contains(line, `{"v"`) {
-		t.Errorf("%q, %v", line, err)
+		t.Errorf("first line: got %q, %v; want the start event as text", line, err)
 	}
 	cmd.Process.Signal(syscall.SIGTERM)
 	if err := cmd.Wait(); err != nil {

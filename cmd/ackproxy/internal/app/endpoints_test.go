@@ -13,7 +13,7 @@ func TestEndpointsThatAreNotServed(t *testing.T) {
 	} {
 		p := &config.Policy{Config: []byte("rules: [{" + rule + "}]")}
 		if err, warning := checkEndpoints(p, nil), warnEndpoints(p, new(config.Defaults())); err != nil || (warning != nil) != warns {
-			t.Errorf("%s: %v, %v", rule, err, warning)
+			t.Errorf("%s: got error %v and warning %v; want no error, and a warning: %t", rule, err, warning, warns)
 		}
 	}
 }
@@ -22,7 +22,7 @@ func TestEndpointsThatDependOnTheListener(t *testing.T) {
 	for listener, warns := range map[string]bool{`bootstrap`: true, `"broker-*"`: true, `[bootstrap, broker-1]`: true, `[bootstrap, "broker-*"]`: false, `"*"`: false} {
 		p := &config.Policy{Config: []byte("rules: [{advertise: localhost, match: {listener: " + listener + "}}]")}
 		if warning := warnEndpoints(p, new(config.Defaults())); (warning != nil) != warns {
-			t.Errorf("%s: %v", listener, warning)
+			t.Errorf("%s: got warning %v, want one: %t", listener, warning, warns)
 		}
 	}
 }

@@ -17,7 +17,7 @@ func TestListenersWaitForAnUnknownPlugin(t *testing.T) {
 	dir, p := t.TempDir(), config.Policy{Name: "../p", Config: []byte("{}")}
 	first := readKnownPlugin(dir, p)
 	if first.found || filepath.Dir(first.path) != filepath.Join(dir, "plugins-v1") {
-		t.Fatalf("%+v", first)
+		t.Fatalf("got %+v, want an unknown plugin with a path in plugins-v1", first)
 	}
 	os.Mkdir(filepath.Dir(first.path), 0o700)
 	for text, known := range map[string]bool{
@@ -50,6 +50,6 @@ func TestKnownPluginDelaysOnlyDeliveries(t *testing.T) {
 		t.Fatal(err)
 	}
 	if o, err := l.open(t.Context()); err != nil || !o.pauses.Pauses() || o.maps != nil {
-		t.Errorf("%+v, %v", o, err)
+		t.Errorf("got %+v, %v; want a policy that pauses and maps no endpoints", o, err)
 	}
 }

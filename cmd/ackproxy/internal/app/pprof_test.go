@@ -23,7 +23,7 @@ func TestPprofIsLocal(t *testing.T) {
 		r.RemoteAddr = c.from
 		r.Header.Set("Sec-Fetch-Site", c.site)
 		if mux.ServeHTTP(w, r); w.Code != c.want {
-			t.Errorf("%+v: %d", c, w.Code)
+			t.Errorf("%+v: got status %d, want %d", c, w.Code, c.want)
 		}
 	}
 }

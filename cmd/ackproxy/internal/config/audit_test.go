@@ -43,11 +43,11 @@ func TestStdoutUnsent(t *testing.T) {
 func TestAuditKeep(t *testing.T) {
 	got, r := Load(Sources{Audit: []string{"file:a"}, AuditKeep: new("1GiB")})
 	if rotate := got.Audit.Sinks[0].Rotate; r.Problems != nil || rotate.MaxTotal != 1<<30 || rotate.Compress != "zstd" {
-		t.Errorf("%+v %v", rotate, r.Problems)
+		t.Errorf("rotation: got %+v, %v; want 1GiB with zstd", rotate, r.Problems)
 	}
 	for size, sink := range map[string]string{"1GiB": "stdout", "7d": "file:a", "10": "file:a", "": "file:a"} {
 		if _, r := Load(Sources{Audit: []string{sink}, AuditKeep: &size}); len(r.Problems) != 1 {
-			t.Errorf("%q with %s: %v", size, sink, r.Problems)
+			t.Errorf("%q with %s: got problems %v, want one", size, sink, r.Problems)
 		}
 	}
 }

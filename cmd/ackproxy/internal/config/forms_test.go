@@ -44,7 +44,7 @@ func TestSchemes(t *testing.T) {
 		config, r := load(t, c.file, Sources{Environ: []string{"ACKPROXY_UPSTREAM_BOOTSTRAP=" + c.variable}})
 		u := config.Upstream
 		if got := fmt.Sprintln(u.Bootstrap, u.Nodes, u.HostPattern, u.TLS.Enabled, lines(r.Problems)); !strings.Contains(got, c.want) {
-			t.Errorf("%+v: %s", c, got)
+			t.Errorf("%+v: got %s, want %q in it", c, got, c.want)
 		}
 	}
 }
@@ -112,7 +112,7 @@ func TestAdvertiseFollowsTheListener(t *testing.T) {
 	} {
 		c, r := load(t, "listen: {"+listen+"}", Sources{})
 		if got := fmt.Sprintf("%s %d", c.Listen.Advertise, len(r.Warnings)); got != want || len(r.Problems) > 0 {
-			t.Errorf("%s: %s, %+v", listen, got, r)
+			t.Errorf("%s: got %s, %+v; want %s", listen, got, r, want)
 		}
 	}
 }
@@ -121,7 +121,7 @@ func TestPortsByID(t *testing.T) {
 	for port, want := range map[string]string{"19102": "19102 []", "19101": "the port of broker 1,", "9464": "the port of admin.listen", "0": "out of range"} {
 		c, r := load(t, "upstream: {nodes: {1: a:1, 100001: b:1}}\nlisten: {broker_ports: {nodes: {100001: "+port+"}}}", Sources{})
 		if got := fmt.Sprint(c.Listen.BrokerPorts.ByID()[100001], lines(r.Problems)); !strings.Contains(got, want) {
-			t.Errorf("%s: %s", port, got)
+			t.Errorf("port %s: got %s, want %q in it", port, got, want)
 		}
 	}
 }

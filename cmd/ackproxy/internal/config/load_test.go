@@ -264,7 +264,7 @@ func TestEnvironmentHints(t *testing.T) {
 func TestNoStateDirectory(t *testing.T) {
 	c, r := load(t, "state: {dir: kept}\n", Sources{Environ: []string{"ACKPROXY_STATE_DIR=kept"}, Flags: []Flag{{"--state", "state.dir", ""}}})
 	if c.State.Dir != "" || len(r.Problems) > 0 {
-		t.Errorf("%q, %v", c.State.Dir, lines(r.Problems))
+		t.Errorf("state.dir: got %q, %v; want it empty, without problems", c.State.Dir, lines(r.Problems))
 	}
 }
 

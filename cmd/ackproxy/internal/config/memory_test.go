@@ -150,7 +150,7 @@ func TestMemoryLimit(t *testing.T) {
 		"GOMEMLIMIT off":    {failing(memlimit.ErrNoLimit), math.MaxInt64, MemoryLimit{Overridden: true}},
 	} {
 		if got, err := memoryLimit(c.cgroup, c.variable); got != c.want || err != nil {
-			t.Errorf("%s: %#v, %v", name, got, err)
+			t.Errorf("%s: got %#v, %v; want %#v", name, got, err, c.want)
 		}
 	}
 	torn := errors.New("a torn file")
@@ -176,7 +176,7 @@ func TestApplyMemoryLimit(t *testing.T) {
 		debug.SetMemoryLimit(9 << 30)
 		limit.Apply(0.5)
 		if got := debug.SetMemoryLimit(-1); got != want {
-			t.Errorf("%#v: %d", limit, got)
+			t.Errorf("%#v: got the limit %d, want %d", limit, got, want)
 		}
 	}
 }

@@ -18,7 +18,7 @@ func TestNumberedUpstreams(t *testing.T) {
 		}
 		c, report := Load(Sources{Environ: environ})
 		if got := fmt.Sprint(c.Upstream.Bootstrap); got != want || len(report.Problems)+len(report.Warnings) > 0 {
-			t.Errorf("%s: %s, %+v", variables, got, report)
+			t.Errorf("%s: got %s, %+v; want %s", variables, got, report, want)
 		}
 	}
 }

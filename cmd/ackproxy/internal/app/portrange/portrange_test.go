@@ -11,7 +11,7 @@ func TestSet(t *testing.T) {
 	for text, want := range map[string]string{"1-65535": "1-65535", "7 - 7": "7-7", "7": "", "0-9": "", "9-8": "", "1-65536": "", "-1-5": "", "a-b": "", "": ""} {
 		var r Range
 		if err := r.Set(text); (err == nil) != (want != "") || r.String() != want {
-			t.Errorf("%q: %q, %v", text, &r, err)
+			t.Errorf("Set(%q): got %q, %v; want %q", text, &r, err, want)
 		}
 	}
 }
@@ -27,6 +27,6 @@ func TestNoFreePort(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := r.Listen(); err == nil || !strings.Contains(err.Error(), "name a wider range") {
-		t.Errorf("got %v", err)
+		t.Errorf("Listen: got %v, want advice to name a wider range", err)
 	}
 }

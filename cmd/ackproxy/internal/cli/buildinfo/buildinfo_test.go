@@ -10,7 +10,7 @@ func TestCommitOfModuleVersion(t *testing.T) {
 		"(devel)":     "unknown",
 	} {
 		if got := commitOf(version); got != want {
-			t.Errorf("%s: %s", version, got)
+			t.Errorf("commit of %s: got %s, want %s", version, got, want)
 		}
 	}
 }
