@@ -83,7 +83,8 @@ func (p *pod) warnings() (all []string) {
 	warn(!p.servesTLS() && slices.ContainsFunc(p.clients, p.keepsTLS),
 		"a variable with the value SSL or SASL_SSL was not changed. If it is for this cluster, name it in ackproxy.io/protocol-variable")
 	hasTrustStore := p.setting("ACKPROXY_UPSTREAM_TLS_CA") != "" || p.configures("kafka_client.properties")
-	warn(p.upstreamTLS() && !hasTrustStore && text(p.annotations, settingPrefix+"upstream.tls.enabled") == "" && !strings.Contains(p.said("config"), "ca:"),
+	mayHaveCA := hasTrustStore || strings.Contains(p.said("config"), "ca:")
+	warn(p.upstreamTLS() && !mayHaveCA && text(p.annotations, settingPrefix+"upstream.tls.enabled") == "",
 		"the sidecar uses TLS to the brokers, and trusts only public CAs. Set ackproxy.io/ca for a private CA, and ackproxy.io/client-cert for a client certificate")
 	warn(base > 0 && slices.ContainsFunc(p.declaredPorts(), func(n int) bool { return n >= base && n < base+100 }),
 		"the application declares a port that the sidecar may need for a broker. Set set.ackproxy.io/listen.broker_ports.base")

@@ -107,7 +107,8 @@ func equal(a, b any) bool {
 		b, ok := b.(json.Number)
 		x, _ := a.Float64()
 		y, _ := b.Float64()
-		return ok && (a == b || x == y && strings.ContainsAny(string(a+b), ".eE"))
+		isSameFloat := x == y && strings.ContainsAny(string(a+b), ".eE")
+		return ok && (a == b || isSameFloat)
 	}
 	return a == b
 }
