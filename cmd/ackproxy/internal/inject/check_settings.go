@@ -18,8 +18,7 @@ import (
 	"github.com/ackproxy/ackproxy/policy/endpoints"
 )
 
-// checkSettings finds the mistakes in annotations that show without the pod's files and variables. The admission policy
-// cannot do that, because it cannot parse YAML.
+// checkSettings finds the errors in annotations that are visible without the pod's files and variables. The admission policy cannot do that, because it cannot parse YAML.
 func (p *pod) checkSettings() error {
 	text := p.said("config")
 	c, found := settings.Read[config.Config]([]byte(text))

@@ -9,7 +9,7 @@ import (
 type variable struct {
 	value   string
 	certain bool   // nothing outside the manifest gives it another value
-	entry   object // of env; nil if it comes by envFrom
+	entry   object // the item in env; nil if the variable comes from envFrom
 }
 
 var reference = regexp.MustCompile(`\$\([^()]+\)`)

@@ -21,7 +21,7 @@ type Options struct {
 	Image  string  // of the sidecar, unless the pod has an annotation; empty means that of the values
 	Values *Values // nil means the defaults of the chart, and that a sidecar from an earlier injection keeps what it has
 
-	namespace string // of the current object; empty if it names none
+	namespace string // the current object's namespace; empty if it names none
 }
 
 // Manifest adds the sidecar to the pods and pod templates that need it. Other documents keep their text.
@@ -66,7 +66,7 @@ type visitor struct {
 	Result
 	options Options
 	sources map[sourceName]*dataSource
-	line    int // of the current document
+	line    int // where the current document begins
 }
 
 func (v *visitor) collect(value any) {

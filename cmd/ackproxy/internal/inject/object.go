@@ -16,7 +16,7 @@ func child(o object, key string) object {
 	return c
 }
 
-// ensure is child, but adds an object that is missing.
+// ensureChild is like childObject, but creates a missing object.
 func ensure(o object, key string) object {
 	if child(o, key) == nil {
 		o[key] = object{}

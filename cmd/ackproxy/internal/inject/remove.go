@@ -17,14 +17,13 @@ var (
 	withTLS       = strings.NewReplacer("PLAINTEXT", "SSL", "plaintext", "ssl", "Plaintext", "Ssl")
 )
 
-// remove takes out a sidecar that was injected, and connects the application to Kafka again. Pull secrets stay, because
-// the application may need them too.
+// removeSidecar removes an injected sidecar, and connects the application to Kafka again. Pull secrets stay, because the application may need them too.
 func (p *pod) remove() (warnings []string) {
 	if !p.updating {
 		return nil
 	}
 	var recorded object
-	_ = json.Unmarshal([]byte(text(p.annotations, originalAnnotation)), &recorded) // without it, the sidecar tells most
+	_ = json.Unmarshal([]byte(text(p.annotations, originalAnnotation)), &recorded) // without it, inferOriginalEnv recovers most variables
 	for _, c := range p.containers {
 		original := p.inferOriginal(c)
 		maps.Copy(original, child(recorded, text(c, "name")))
@@ -102,7 +101,7 @@ func (p *pod) restore(c object, name string, original object) {
 	}
 }
 
-// remember notes the variables that remove would not restore as they are in the template original.
+// saveOriginalEnv stores in an annotation the variables of the template original that removeSidecar could not infer.
 func (p *pod) remember(original object) {
 	if !p.updating {
 		return
@@ -123,7 +122,7 @@ func (p *pod) remember(original object) {
 	p.record(differences)
 }
 
-// record writes originalAnnotation, or removes it if there is nothing to note.
+// record writes originalAnnotation, or removes it if there is nothing to save.
 func (p *pod) record(variables object) {
 	if len(variables) == 0 {
 		p.annotate(originalAnnotation, "")

@@ -23,8 +23,7 @@ const (
 	adminPortName    = "ackproxy-admin"
 )
 
-// addSidecar puts the sidecar before the init containers of the application, so that they can use it. Each step leaves
-// a sidecar as it is that has had this step before.
+// addSidecar puts the sidecar before the init containers of the application, so that they can use it. Each step is idempotent.
 func (p *pod) addSidecar() {
 	if !p.updating {
 		p.sidecar = clone(p.values.container).(object)
