@@ -66,7 +66,8 @@ func (l *layout) prepare(n *yaml.Node, inFlow bool) {
 		n.Tag = "" // with a tag, the library would quote yes
 	}
 	for i, value := range n.Content {
-		if n.Kind == yaml.MappingNode && i%2 == 1 && value.Style == 0 && value.Anchor == "" && !l.json {
+		isPlainBlock := value.Style == 0 && value.Anchor == "" && !l.json
+		if n.Kind == yaml.MappingNode && i%2 == 1 && isPlainBlock {
 			if step := value.Column - n.Content[i-1].Column; value.Kind == yaml.SequenceNode {
 				l.compact = step == 0
 			} else if value.Kind == yaml.MappingNode && step >= 2 && step <= 8 && n.Column == 1 {

@@ -59,7 +59,8 @@ func ruleBands(s *timeline.Series, r *findings.Report, group string) (bands []ba
 	var rules []string
 	for i := range r.Topics {
 		for _, count := range r.Topics[i].Policies {
-			if r.Topics[i].Group != group || count.Rule == "" || count.DryRun || slices.Contains(rules, count.Rule) {
+			isEnforcedRule := count.Rule != "" && !count.DryRun
+			if r.Topics[i].Group != group || !isEnforcedRule || slices.Contains(rules, count.Rule) {
 				continue
 			}
 			rules = append(rules, count.Rule)
@@ -140,7 +141,9 @@ func limitsInForce(r *findings.Report) map[string]string {
 	words, kinds := map[string]string{}, map[string]int{}
 	for i := range r.Limits {
 		l := &r.Limits[i]
-		if worst, has := kinds[l.Group]; l.State != limitlog.Active || l.DryRun || has && worst <= kindOf(l) {
+		worst, has := kinds[l.Group]
+		isEnforced := l.State == limitlog.Active && !l.DryRun
+		if !isEnforced || has && worst <= kindOf(l) {
 			continue
 		}
 		kinds[l.Group] = kindOf(l)
