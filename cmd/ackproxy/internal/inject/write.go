@@ -177,7 +177,7 @@ func patchItems(items []*yaml.Node, before, after []any) (out []*yaml.Node) {
 // anchor is the node that an anchor names at some point of the output: as it was, and its copy.
 type anchor struct{ old, copied *yaml.Node }
 
-// relink copies a tree. Where patch has replaced a node with an anchor, the first alias of it gets the old value.
+// relink copies a tree. Where patchNode has replaced a node with an anchor, the first alias of it gets the old value.
 func relink(n *yaml.Node, anchors map[string]anchor) *yaml.Node {
 	out := *n
 	if source := cmp.Or(n.Alias, n); source.Anchor != "" {
@@ -199,7 +199,7 @@ func relink(n *yaml.Node, anchors map[string]anchor) *yaml.Node {
 	return &out
 }
 
-// plain matches text that may need no quotes. word matches the exceptions that YAML 1.1 reads as something else.
+// plainScalar matches text that may need no quotes. reservedWord matches the exceptions that YAML 1.1 reads as something else.
 var (
 	plain = regexp.MustCompile(`^[A-Za-z/](?:[A-Za-z0-9_./:@-]*[A-Za-z0-9_/])?$`)
 	word  = regexp.MustCompile(`^(?i:y|n|yes|no|on|off|true|false|null)$`)

@@ -115,7 +115,7 @@ func (s *Search) Offline() []coverage.Gap {
 	if s.Found.Offline == "" {
 		return nil
 	}
-	now := slices.MaxFunc([]time.Time{time.Now(), s.Found.End}, time.Time.Compare) // the asker's clock may be behind
+	now := slices.MaxFunc([]time.Time{time.Now(), s.Found.End}, time.Time.Compare) // the local clock may be behind
 	return []coverage.Gap{coverage.OfflineEvents(s.Found.Offline, now)}
 }
 
@@ -144,7 +144,7 @@ func lackOf(s kafkalog.Silent) coverage.Gap {
 	return coverage.Silence(s.Stream, s.Heard, s.Groups)
 }
 
-// names names the first silent proxies.
+// formatSilentProxies names the first silent proxies, and counts the others.
 func names(silent []coverage.Gap) string {
 	const maxNames = 5
 	var all []string

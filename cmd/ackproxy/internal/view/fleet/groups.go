@@ -26,7 +26,7 @@ func (f groupFilter) excludes(group string) bool { return f.matches != nil && !f
 
 func (f groupFilter) selects(group string) bool { return !f.excludes(group) }
 
-// excludesLine parses only a line about a limit. Lines about the log itself stay, because they report its gaps.
+// excludesEvent fully parses only events about limits. Events about the log itself stay, because they report its gaps.
 func (f groupFilter) excludesLine(text []byte) bool {
 	if f.matches == nil {
 		return false

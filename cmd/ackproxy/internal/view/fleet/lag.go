@@ -16,26 +16,25 @@ import (
 )
 
 const (
-	// lagPatience is how many answers in a row must have a problem before it is reported. A new cluster needs some time
-	// for its coordinators.
+	// lagPatience is how many queries in a row must have a problem before it is reported. A new cluster needs some time for its coordinators.
 	lagPatience = 3
 )
 
-// lagWatcher asks the brokers about all selected groups.
+// lagWatcher polls the brokers for the lag of all selected groups.
 type lagWatcher struct {
 	live.Lag
 	selected groupFilter
 	logged   *live.Live // may be nil
 
-	// takesTurns says that only the groups in own are asked about in every round. They have been in the audit log, and stay there when they stop.
+	// rotates means that only servedGroups are queried in every round, and the others take turns. A group enters servedGroups when it appears in the audit log, and stays there when it stops.
 	takesTurns bool
 	own        map[string]bool
 	inTurn     []string
 	others     otherGroups
-	turnErr    error // of the latest turn
+	turnErr    error // from the latest query of rotatingGroups
 }
 
-// partitions returns those of the latest answer that have a start offset.
+// partitionsWithStartOffset reads the latest snapshot.
 func (w *lagWatcher) partitions() (all []sharelag.Partition) {
 	survey := w.Latest()
 	if survey == nil {
@@ -47,7 +46,7 @@ func (w *lagWatcher) partitions() (all []sharelag.Partition) {
 	return slices.DeleteFunc(all, func(p sharelag.Partition) bool { return p.Start < 0 })
 }
 
-// notes says on the page why the brokers have not answered.
+// brokerErrorNotes explains on the page why the latest snapshot is incomplete.
 func (w *lagWatcher) notes() []live.Note {
 	survey := w.Latest()
 	if survey == nil || survey.Err == nil {
@@ -90,8 +89,7 @@ func (p *Page) WatchLag(ctx context.Context, source *kgo.Client, warn source.War
 	}
 }
 
-// refresh replaces the answer. served has the sorted groups that the proxies serve, which come first if there are too
-// many. reached is true if the brokers have answered any question.
+// refresh replaces the latest snapshot. served has the sorted groups that the proxies serve, which come first if there are too many. reached is true if the brokers have responded to any request.
 func (w *lagWatcher) refresh(ctx context.Context, source *kgo.Client, served []string) (reached bool, err error) {
 	listed, listErr := sharelag.Groups(ctx, source)
 	existing := len(listed)

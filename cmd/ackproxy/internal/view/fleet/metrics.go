@@ -14,7 +14,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/util/metriclabel"
 )
 
-// descriptions has every result of describe.
+// descriptions has every result of registerDesc.
 var descriptions []*prometheus.Desc
 
 func describe(name, help string, labels ...string) *prometheus.Desc {
@@ -118,8 +118,7 @@ func (p *Page) collectLag(out chan<- prometheus.Metric) {
 	lags.collect(out, shareLagDesc, 3)
 }
 
-// collectHeldBack asks the statuses, which know a rule before it has met a fetch, and the lines about limits, which also have
-// policies and 0.8.0. The take-out of a pod leaves the lag its meaning.
+// collectHeldBack uses two sources. Statuses show a rule before it has affected a fetch. Limit events also cover policies and release 0.8.0. The removal of a pod does not count, because the lag stays meaningful.
 func collectHeldBack(out chan<- prometheus.Metric, limits []findings.FetchLimit, fleet roster.Roster) {
 	heldBack := gauges{}
 	add := func(group string) {
@@ -195,7 +194,7 @@ func causeLabel(f *findings.Finding) string {
 func collectLosses(out chan<- prometheus.Metric, report *findings.Report) {
 	lost := gauges{}
 	for _, f := range report.Findings {
-		if f.Kind != findings.Lost || f.Causes[findings.CauseNoPayload] > 0 { // those have a letter, and an alert of their own
+		if f.Kind != findings.Lost || f.Causes[findings.CauseNoPayload] > 0 { // those have a dead letter, and an alert of their own
 			continue
 		}
 		for cause, records := range f.Causes {

@@ -62,7 +62,7 @@ func newMonitor() *monitor {
 
 func (m *monitor) now() time.Time { return time.Now().Add(m.skew) }
 
-// isGone reports whether the proxy that wrote a stream has ended or fallen silent. line is the time of a line of it.
+// isGone reports whether the proxy that wrote a stream has ended or fallen silent. eventAt is the time of one of its events.
 func (m *monitor) isGone(stream string, line time.Time) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -70,7 +70,7 @@ func (m *monitor) isGone(stream string, line time.Time) bool {
 	return r.HasEnded() || m.beats && m.isSilent(r, line)
 }
 
-// isSilent is Run.Silent, if the heartbeats could be read. After an outage of the topic, proxies need time to return.
+// isSilent is Run.IsUnresponsive, if the heartbeats could be read. After an outage of the topic, proxies need time to return.
 func (m *monitor) isSilent(r *roster.Run, line time.Time) bool {
 	return m.hasListened() && r.IsUnresponsive(m.reported.Add(m.skew), line)
 }
@@ -126,7 +126,7 @@ func (m *monitor) event(e *story.Event) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.lines++
-	if group := confirmedGroup(e); group != "" { // lines of groups that are not selected do not get here
+	if group := confirmedGroup(e); group != "" { // events of groups that are not selected do not get here
 		m.runs.GetOrAdd(e.Stream.ID).AddGroup(group)
 	}
 	p := partition{e.Target.Group, e.Target.TopicID, e.Target.Partition}
@@ -153,8 +153,7 @@ func (m *monitor) event(e *story.Event) {
 	}
 }
 
-// confirmedGroup returns the group of a line, if that shows that the broker has confirmed it. A heartbeat names a group only
-// some seconds after its first delivery, and never one that is idle or paused.
+// confirmedGroup returns the group of an event, if that shows that the broker has confirmed it. A heartbeat names a group only some seconds after its first delivery, and never one that is idle or paused.
 func confirmedGroup(e *story.Event) string {
 	switch {
 	case e.Type == event.TypeAcquire:
@@ -215,7 +214,7 @@ func (m *monitor) summary() summary {
 		case r.HasEnded() || r.LastHeartbeatAt.IsZero():
 		case silent(r) && replicas.MayServe(r, m.selected.selects):
 			lack := coverage.Silence(r.Stream, r.LastHeartbeatAt, replicas.Groups(r))
-			lack.To = r.LastHeartbeatAt.Add(audittopic.SilentAfter) // as in explain, it does not concern records with later lines
+			lack.To = r.LastHeartbeatAt.Add(audittopic.SilentAfter) // as in explain, it does not concern records with later events
 			s.lacks = append(s.lacks, lack)
 			proxy := coverage.ProxyOf(r.Stream)
 			s.silent = append(s.silent, live.Note{Kind: "proxy_silent", Proxy: proxy, Time: r.LastHeartbeatAt.UnixMilli(),

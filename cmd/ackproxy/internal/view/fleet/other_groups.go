@@ -15,10 +15,10 @@ import (
 // brokers a read of its state.
 const othersPerRound = 8
 
-// otherGroups has the latest survey of each group that is asked about in turn.
+// rotatingSnapshots has the latest snapshot of each group that is queried in turn.
 type otherGroups map[string]*sharelag.Snapshot
 
-// of returns the surveys of some groups. Surveys of unlisted groups stay for a while, because one listing may have failed.
+// pruneAndSelect evicts old snapshots, and returns the snapshots of groups. Unlisted groups stay for a while, because one listing may have failed.
 func (o otherGroups) of(groups []string) map[string]*sharelag.Snapshot {
 	const maxAge = 15 * time.Minute // longer than the turns of live.MaxLagGroups groups take
 	maps.DeleteFunc(o, func(_ string, survey *sharelag.Snapshot) bool { return time.Since(survey.At) > maxAge })
@@ -31,7 +31,7 @@ func (o otherGroups) of(groups []string) map[string]*sharelag.Snapshot {
 	return known
 }
 
-// askNext surveys the groups whose lag is oldest.
+// askNext queries the groups whose lag is oldest.
 func (o otherGroups) askNext(ctx context.Context, source *kgo.Client, groups []string) error {
 	askedAt := func(group string) (at time.Time) {
 		if o[group] != nil {

@@ -1,5 +1,4 @@
-// Package fleet answers for all proxies that write to one audit topic: the story of a record, the live page, and
-// metrics about proxies that are gone.
+// Package fleet combines all proxies that write to one audit topic. It provides the history of a record, the web UI, and metrics about proxies that are gone. Start with Page; Find searches for one record.
 package fleet
 
 import (
@@ -36,7 +35,7 @@ type Page struct {
 	groups  groupFilter
 }
 
-// noLog is the log of a page without an audit topic. It never has a line.
+// noLog is the log of a page without an audit topic. It never has an event.
 type noLog struct {
 	ctx   context.Context
 	begun bool
@@ -126,7 +125,7 @@ func (p *Page) Handler(anywhere bool, more ...prometheus.Collector) http.Handler
 	return mux
 }
 
-// awaitsFirstProxy reports whether the brokers accept the page's login, and say that the topic does not exist yet.
+// awaitsFirstProxy reports whether the brokers accept the page's credentials, and say that the topic does not exist yet.
 func (p *Page) awaitsFirstProxy(ctx context.Context) bool {
 	_, err := kafkaclient.Topic(ctx, p.topic.Client().Client, p.topic.Name)
 	return errors.Is(err, kerr.UnknownTopicOrPartition)

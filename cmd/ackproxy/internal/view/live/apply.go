@@ -30,7 +30,7 @@ func (m *model) apply(w *window, e *story.Event, by *member, next transition, fi
 				w.recent.at(e.At()).Lapsed += expired
 				m.count(w, e, by, lapsed, expired)
 			}
-			if forgotten { // a late line must not bring a settled record back
+			if forgotten { // a late event must not bring a settled record back
 				return old.delivery
 			}
 			d.to = m.holder(&d, by)
@@ -41,7 +41,7 @@ func (m *model) apply(w *window, e *story.Event, by *member, next transition, fi
 	return records
 }
 
-// holder returns the member that has the latest delivery, after an event of by.
+// holder returns the member that has the latest delivery, after an event from actor.
 func (m *model) holder(d *delivery, by *member) *member {
 	id := d.Holder().Member
 	if id == by.id {

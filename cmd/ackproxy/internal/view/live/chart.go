@@ -22,7 +22,7 @@ type chartView struct {
 	Rejected []*int64 `json:"rejected,omitempty"`
 	Waiting  []*int64 `json:"waiting,omitempty"` // not yet delivered at the end of the column, in the partitions for which that is known
 	LagNow   []*int64 `json:"lag_now,omitempty"` // only in the last column
-	LagAt    int64    `json:"lag_at,omitempty"`  // when the brokers told that, in milliseconds
+	LagAt    int64    `json:"lag_at,omitempty"`  // when the brokers reported LagNow, in milliseconds
 	Bands    []band   `json:"bands,omitempty"`   // the most important first
 }
 
@@ -99,8 +99,7 @@ func kindOf(l *findings.FetchLimit) (i int) {
 	return i
 }
 
-// isForGroup reports whether a limit is known to be for all members. The log of one proxy shows that only for a pause: one that
-// selects a proxy is a take-out.
+// isForGroup reports whether a limit is known to be for all members. The log of one proxy shows that only for a pause: one that selects a proxy is a member removal.
 func isForGroup(l *findings.FetchLimit) bool {
 	return l.AllMembers && len(l.NotOn) == 0 && (len(l.Proxies) > 1 || l.Pause && !l.Leave)
 }

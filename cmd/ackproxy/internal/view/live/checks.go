@@ -9,18 +9,17 @@ import (
 	"github.com/ackproxy/ackproxy/internal/inspect/findings"
 )
 
-// checksView has the answers of "ackproxy report" for a group, which need not have members.
+// checksView has the check results of "ackproxy report" for a group, which need not have members.
 type checksView struct {
 	Group   string                                     `json:"group"`
 	Checks  map[findings.Question]findings.CheckResult `json:"checks"`  // the worst of its topics
-	Reasons map[findings.Question]string               `json:"reasons"` // of a topic with that answer
+	Reasons map[findings.Question]string               `json:"reasons"` // from a topic with that result
 	Lag     *int64                                     `json:"lag,omitempty"`
 
-	troubles int // answers that are findings
+	troubles int // checks that have a finding
 }
 
-// checksFor returns the answers for the groups that a viewer sees, and for the worst of those that have no members.
-// topics are sorted by group.
+// checksFor returns the check results for the groups that a viewer sees, and for the worst of those that have no members. topics are sorted by group.
 func checksFor(topics []findings.Topic, shown groupsView, filter string) []checksView {
 	listed, others := []checksView{}, []checksView{}
 	for len(topics) > 0 {

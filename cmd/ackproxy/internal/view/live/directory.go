@@ -18,7 +18,7 @@ type directoryView struct {
 type directoryRow struct {
 	Group string       `json:"group"`
 	State triage.State `json:"state"`
-	Limit string       `json:"limit,omitempty"` // in force, in a few words
+	Limit string       `json:"limit,omitempty"` // the active limit, in a few words
 
 	Solved bool `json:"solved,omitempty"` // only deliberate limits remain
 }

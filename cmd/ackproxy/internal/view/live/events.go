@@ -25,7 +25,7 @@ func Local(next http.HandlerFunc) http.HandlerFunc {
 	}
 }
 
-// IsLocal reports whether Local would serve a request.
+// IsLocal reports whether LocalOnly would serve a request.
 func IsLocal(r *http.Request) bool {
 	own, _ := r.Context().Value(http.LocalAddrContextKey).(net.Addr)
 	return own != nil && loopback(own.String()) && loopback(r.RemoteAddr) && loopback(r.Host)
