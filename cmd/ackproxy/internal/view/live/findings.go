@@ -326,7 +326,8 @@ func findingNote(f *findings.Finding, target remedy.Target) Note {
 func (a *analysis) blocks(w *window) bool {
 	for i := range a.latest.Findings {
 		f := &a.latest.Findings[i]
-		if f.Kind == findings.Blocked && f.Ongoing && *f.Partition == w.partition && f.Topic == w.topic && f.Group == w.group {
+		isBlocking := f.Kind == findings.Blocked && f.Ongoing
+		if isBlocking && *f.Partition == w.partition && f.Topic == w.topic && f.Group == w.group {
 			return true
 		}
 	}

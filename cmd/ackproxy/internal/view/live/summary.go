@@ -65,7 +65,8 @@ func ongoingKinds(r *findings.Report, group string) map[findings.Question][]find
 	for i := range r.Findings {
 		f := &r.Findings[i]
 		for _, q := range f.Questions() {
-			if (f.Ongoing || f.EndUnknown) && f.Concerns(group) && !slices.Contains(kinds[q], f.Kind) {
+			mayBeOngoing := f.Ongoing || f.EndUnknown
+			if mayBeOngoing && f.Concerns(group) && !slices.Contains(kinds[q], f.Kind) {
 				kinds[q] = append(kinds[q], f.Kind)
 			}
 		}
