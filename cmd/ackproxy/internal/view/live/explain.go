@@ -16,7 +16,7 @@ import (
 // maxSearches limits the searches that run at the same time, because each holds all events of its record. Others wait.
 const maxSearches = 2
 
-// explainedHere is the answer for the live page: the output of "explain -o json", and the sentences of the text output.
+// explainResponse is the body of /explain: the output of "explain -o json", and the sentences of the text output.
 type explainedHere struct {
 	render.Explained
 	EventCount int            `json:"event_count"`
@@ -45,8 +45,7 @@ type toldDelivery struct {
 	Omitted int `json:"omitted,omitempty"`
 }
 
-// explain answers with the story of one record in a group, made from recent events. With events=none, the
-// answer has a bounded size.
+// serveExplain responds with the story of one record in a group, made from recent events. With events=none, the response has a bounded size.
 func (l *Live) explain(w http.ResponseWriter, r *http.Request) {
 	record, err := source.ParseRecord(r.FormValue("topic") + "/" + r.FormValue("partition") + "/" + r.FormValue("offset"))
 	if err != nil {

@@ -25,7 +25,7 @@ const FindingsWindow = remembered
 const (
 	// Findings are computed at most this often, and so that they take a tenth of the time at most.
 	findingsInterval = time.Second
-	// The analyzer forgets old lines only when it computes findings, so that happens this often even if nobody asks.
+	// The analyzer evicts old events only when it computes findings, so that happens this often even if nobody asks.
 	maxFindingsInterval = time.Minute
 
 	maxFindingNotes = 20
@@ -36,12 +36,12 @@ const (
 type analysis struct {
 	analyzer *findings.Analyzer
 	latest   *findings.Report      // never changed, so readers may keep it
-	groups   []triage.Group        // of latest, the most urgent first
-	troubled []triage.Group        // those of them with a finding
-	series   map[string]seriesView // of latest, for the groups that somebody has looked at
-	began    time.Time             // earlier lines are a backlog, which reaches back further for some partitions than for others
-	asked    time.Time             // when the brokers said what latest has
-	first    uint64                // the number of its first line; a proxy keeps only its latest lines for the page
+	groups   []triage.Group        // the groups in latest, the most urgent first
+	troubled []triage.Group        // the groups with a finding
+	series   map[string]seriesView // timelines for latest, cached for the groups that were viewed
+	began    time.Time             // earlier events are a backlog, which reaches back further for some partitions than for others
+	asked    time.Time             // time of the brokers' snapshot in latest
+	first    uint64                // sequence number of the first event; a proxy keeps only its latest events for the page
 	at       time.Time
 	took     time.Duration
 }
@@ -50,7 +50,7 @@ func newAnalysis(sink string) analysis {
 	return analysis{analyzer: findings.New(ledger.Options{Window: FindingsWindow, Sink: sink}), latest: &findings.Report{}, began: time.Now()}
 }
 
-// beginsLate reports whether a report lacks the start of its window, although the log has lines from before.
+// beginsLate reports whether a report lacks the start of its window, although the log has events from before.
 func (a *analysis) beginsLate(r *findings.Report, now time.Time) bool {
 	return a.first > 1 && now.Sub(r.From) < FindingsWindow
 }
@@ -63,7 +63,7 @@ func (l *Live) Report() *findings.Report {
 	return report
 }
 
-// TopicsWithoutGroup is that of the ledger of the last minutes.
+// TopicsWithoutGroup calls the method of that name on the ledger of the last minutes.
 func (l *Live) TopicsWithoutGroup(lacks func(group string) bool) (topics []string) {
 	l.withFeed(func(f *feed) { topics = f.model.analysis.analyzer.TopicsWithoutGroup(lacks) })
 	return topics
@@ -100,7 +100,7 @@ func (f *feed) report(now time.Time, cfg *Config) *findings.Report {
 	if cfg.Brokers != nil || outside.Brokers != nil {
 		outside.NotAsked = "The brokers have not listed the group. This needs the cluster of the records, and Describe on the group."
 	}
-	// While lines are missing, the present is where they end. Otherwise every lock would seem to have expired.
+	// While events are missing, the present is where they end. Otherwise every lock would seem to have expired.
 	if f.behind(now) == 0 && (cfg.Connected == nil || cfg.Connected()) {
 		outside.Now = now
 	}
@@ -219,7 +219,7 @@ func (q *query) firstOf(notes []Note, most int, what string) []Note {
 	if len(notes) <= most {
 		return notes
 	}
-	// The page takes a limit without an end for one in force, so the count has an end only if all that it stands for have one.
+	// The page shows a limit without an end as active. So the summary note has an end only if all omitted notes have one.
 	earliest := slices.MinFunc(notes[most:], func(a, b Note) int { return cmp.Compare(a.Until, b.Until) })
 	return append(notes[:most], Note{Kind: earliest.Kind, Until: earliest.Until, Text: q.leftOut(what, len(notes)-most) + "."})
 }
@@ -232,7 +232,7 @@ func (q *query) leftOut(what string, more int) string {
 	return fmt.Sprintf("ackproxy report has the other %s of this group: %d more", what, more)
 }
 
-// unread says why the model lacks lines that the log has, or nothing.
+// unread says why the model lacks events that the log has, or nothing.
 func (f *feed) unread(now time.Time, cfg *Config) string {
 	advice := "ackproxy report reads all events."
 	if cfg.Sink != "" {

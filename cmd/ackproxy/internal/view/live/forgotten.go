@@ -9,7 +9,7 @@ import (
 
 const maxForgotten = 512 // ranges in a window
 
-// forgotten has the settled records that a window no longer shows. Lines about their earlier deliveries can still come:
+// forgotten has the settled records that a window no longer shows. Events about their earlier deliveries can still come:
 // the end of a lock is written seconds later, and so is everything from a slow proxy.
 type forgotten struct {
 	offsets ranges.Set
@@ -24,13 +24,13 @@ func (f *forgotten) add(first, last int64, changed micros.Time) {
 	f.changed = max(f.changed, changed)
 }
 
-// extent reports whether first is forgotten, and up to which offset, at most last, the answer is the same.
+// uniformRangeEnd reports whether first is evicted, and up to which offset, at most last, that stays the same.
 func (f *forgotten) extent(first, last int64) (end int64, is bool) {
 	r := f.offsets.At(first, last)
 	return r.Last, r.Value
 }
 
-// noticeReset empties the window if a forgotten record is delivered anew: the group starts again from there.
+// noticeReset empties the window if an evicted record is delivered anew: the group starts again from there.
 func (w *window) noticeReset(e *story.Event, offset int64) {
 	if _, is := w.forgotten.extent(offset, offset); !is {
 		return

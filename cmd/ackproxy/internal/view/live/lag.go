@@ -15,36 +15,36 @@ import (
 )
 
 const (
-	// MaxLagGroups is for how many groups the brokers are asked.
+	// MaxLagGroups limits the groups whose lag is queried.
 	MaxLagGroups = 1000
 
 	lagInterval    = 5 * time.Second
 	maxLagInterval = time.Minute
-	// rateInterval is the time over which the difference of two answers gives the rates of a group.
+	// rateInterval is the time over which the difference of two snapshots gives the rates of a group.
 	rateInterval = 30 * time.Second
 )
 
-// Lag has the brokers' latest answer. It keeps no older lag, because a stale one would mislead an autoscaler.
+// Lag has the brokers' latest snapshot. It keeps no older lag, because a stale one would mislead an autoscaler.
 type Lag struct {
 	latest atomic.Pointer[sharelag.Snapshot] // never changed
 	recent []*sharelag.Snapshot              // without their Earlier, oldest first
-	asks   atomic.Bool                       // an answer will come
+	asks   atomic.Bool                       // a snapshot will come
 }
 
-// Latest returns the answer, or nil. It is safe for concurrent use.
+// Latest returns the snapshot, or nil. It is safe for concurrent use.
 func (l *Lag) Latest() *sharelag.Snapshot { return l.latest.Load() }
 
-// Ask returns a new answer, with the history that the timeline needs.
+// Ask returns a new snapshot, with the history that the timeline needs.
 func (l *Lag) Ask(ctx context.Context, brokers *kgo.Client, groups []string) *sharelag.Snapshot {
 	survey := sharelag.TakeSnapshot(ctx, brokers, groups...)
 	survey.AddHistory(ctx, brokers, timeline.WindowBoundaries(survey.At, FindingsWindow), cmp.Or(l.Latest(), survey).History)
 	return survey
 }
 
-// Keep makes an answer the latest.
+// Keep makes a snapshot the latest.
 func (l *Lag) Keep(survey *sharelag.Snapshot) { l.KeepWithOlder(survey, nil) }
 
-// KeepWithOlder is like Keep, and adds the groups that are asked about less often.
+// StoreWithOlder is like Store, and adds the groups that are queried less often.
 func (l *Lag) KeepWithOlder(survey *sharelag.Snapshot, older map[string]*sharelag.Snapshot) {
 	for len(l.recent) > 1 && survey.At.Sub(l.recent[1].At) >= rateInterval {
 		l.recent = slices.Delete(l.recent, 0, 1)
@@ -57,14 +57,14 @@ func (l *Lag) KeepWithOlder(survey *sharelag.Snapshot, older map[string]*sharela
 	l.latest.Store(latest.WithOlder(older))
 }
 
-// LagPause returns how long to wait after an answer. A cluster that needs long for it is asked less often.
+// LagPause returns how long to wait after a snapshot. A cluster that needs long for it is asked less often.
 func LagPause(took time.Duration) time.Duration { return min(max(lagInterval, 3*took), maxLagInterval) }
 
 // Access lets the page of one proxy ask the brokers.
 type Access struct {
-	// Options returns those of a client, and nil if the proxy has no access of its own.
+	// Options returns the options of a Kafka client, or nil if the proxy has no access of its own.
 	Options func() []kgo.Opt
-	// Groups returns those that a broker has confirmed.
+	// Groups returns the groups that a broker has confirmed.
 	Groups func() []string
 	// OmitAddresses keeps the hosts of members off the page, as they are kept out of the log.
 	OmitAddresses bool
@@ -100,7 +100,7 @@ func (l *Live) watchLag(ctx context.Context, lag *Lag) {
 		lag.Keep(survey)
 		if survey.Err == nil {
 			backOff = lagInterval
-		} else { // its login may be one for writing only, and each refusal is a line in the brokers' log
+		} else { // its credentials may allow only writing, and the brokers log each refusal
 			backOff = min(2*backOff, maxLagInterval)
 		}
 		pause = max(backOff, LagPause(time.Since(began)))

@@ -19,7 +19,7 @@ const (
 	maxWindows = 1 << 15
 	maxMembers = 1 << 15
 	maxGroups  = 1 << 9      // groups with their own rates
-	maxSize    = 1 << 20     // events that the runs of all windows remember
+	maxSize    = 1 << 20     // events that the ranges of all windows remember
 	maxOffset  = 1<<53 - 1   // largest exact number in JavaScript
 	maxRange   = int64(most) // records; nobody receives more at once
 )
@@ -29,7 +29,7 @@ type model struct {
 	windows *simplelru.LRU[windowKey, *window]
 	members *simplelru.LRU[memberKey, *member]
 	joined  int         // number of members so far
-	size    int         // of all windows
+	size    int         // events that all windows retain
 	end     micros.Time // time of the latest event, in microseconds
 	rates   *rates
 	groups  *simplelru.LRU[string, *rates] // rates of the latest groups
@@ -39,14 +39,14 @@ type model struct {
 	ruleTexts *simplelru.LRU[ruleKey, ruleText]
 
 	analysis    analysis
-	longestLock micros.Duration // in microseconds; a record can be held so long without a line
+	longestLock micros.Duration // in microseconds; a record can be held so long without an event
 
 	facts *simplelru.LRU[string, *groupFacts] // by group
 	sink  string                              // see story.Log.Sink
 	gaps  []coverage.Gap                      // that the log has reported
-	lacks []coverage.Gap                      // gaps, and those of Config.Lacks
+	lacks []coverage.Gap                      // reportedGaps, followed by Config.ExternalGaps
 	chaos map[string]Note                     // armed scenarios by stream
-	proxy string                              // of the first member
+	proxy string                              // the first member's proxy
 	fleet bool                                // members have different proxies
 
 	ended     *simplelru.LRU[string, struct{}]          // streams whose proxy has stopped or crashed
@@ -67,14 +67,14 @@ type member struct {
 	n                 int // unique number, which decides the letter and the colour on the page
 	group, id, client string
 	proxy, stream     string
-	// Lines of several partitions come in any order, so their times decide whether the member has left.
+	// Events of several partitions come in any order, so their times decide whether the member has left.
 	left, received micros.Time // when it last left, and last received records, in microseconds
 	heard          micros.Time // time of its latest event, in microseconds
 	rates          memberRates
 	holding
 }
 
-// holding describes the records that a member holds, at the time of the last survey.
+// holding describes the records that a member holds, at the time of the last overview.
 type holding struct {
 	held  int64
 	since micros.Time // when it received its oldest record; 0 if that is not known
@@ -114,14 +114,14 @@ func (m *model) add(e *story.Event) {
 	}
 }
 
-// Beyond keptAnyway windows or members, those without a line for idleAfter are forgotten. Short-lived groups would otherwise
+// Beyond keptAnyway windows or members, those without an event for idleAfter are evicted. Short-lived groups would otherwise
 // fill the limits of the model.
 const (
 	keptAnyway = 1024
 	idleAfter  = FindingsWindow
 )
 
-// forgetIdle goes by the time of the log, so a page that is behind forgets no more than another.
+// forgetIdle goes by the time of the log, so a page that is behind evicts no more than another.
 func (m *model) forgetIdle() {
 	before := m.end.Add(-max(micros.FromDuration(idleAfter), 2*m.longestLock))
 	for m.windows.Len() > keptAnyway {

@@ -116,7 +116,7 @@ func (all notes) ack(e *story.Event, w *window) {
 // deadLetters adds notes for dead letters without their payload.
 func (all notes) deadLetters(e *story.Event, w *window) {
 	for i := range e.DeadLetters {
-		if l := &e.DeadLetters[i]; l.LacksPayload() && l.State != event.LetterSpooled { // a later line names it again
+		if l := &e.DeadLetters[i]; l.LacksPayload() && l.State != event.LetterSpooled { // a later event names it again
 			n := Note{Kind: "payload_missing", Reason: cmp.Or(l.PayloadReason, l.Payload), Group: w.group, Topic: w.topic, Partition: &w.partition}
 			for _, r := range l.Ranges {
 				n.Records += int64(r.Last-r.First) + 1

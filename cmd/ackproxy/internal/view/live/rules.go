@@ -28,7 +28,7 @@ type ruleText struct {
 	groups []pattern.Pattern // nil if it may match any
 }
 
-// describeRules keeps what a control line of the kind "rules" says about each. Only a status says that they are in force.
+// describeRules keeps what a control event of the kind "rules" says about each. Only a status says that they are active.
 func (m *model) describeRules(line []byte) {
 	var announced struct {
 		Control struct {
@@ -47,7 +47,7 @@ func (m *model) describeRules(line []byte) {
 	}
 }
 
-// rulesView says which rules the proxies of a group have in force. It never has both lists empty.
+// rulesView says which rules are active on the proxies of a group. It never has both lists empty.
 type rulesView struct {
 	Lists     []ruleList `json:"lists,omitempty"`
 	Unknown   []string   `json:"unknown,omitempty"` // sentences
@@ -66,7 +66,7 @@ type ruleList struct {
 type ruleView struct {
 	Name   string `json:"name"`
 	DryRun bool   `json:"dry_run,omitempty"`
-	Text   string `json:"text,omitempty"` // what it matches and does, if the page has read that line
+	Text   string `json:"text,omitempty"` // what it matches and does, if the page has read that event
 }
 
 // rulesView returns the rules of the proxies that serve a group.

@@ -17,7 +17,7 @@ const (
 	maxTopics  = 1 << 12 // of a group
 )
 
-// groupFacts is what the lines of a group show beyond single records.
+// groupFacts is what the events of a group show beyond single records.
 type groupFacts struct {
 	highestCount int
 	streams      map[string]map[string]bool // by topic id
@@ -37,9 +37,9 @@ func (m *model) factsOf(t *event.Target) (*groupFacts, map[string]bool) {
 	return g, g.streams[t.TopicID]
 }
 
-// learn notes what an event shows about the window's group.
+// learn records what an event shows about the window's group.
 func (w *window) learn(e *story.Event) {
-	if len(w.streams) >= maxStreams { // those that still run come back with their next line
+	if len(w.streams) >= maxStreams { // those that still run come back with their next event
 		clear(w.streams)
 	}
 	w.streams[e.Origin()] = true
@@ -57,7 +57,7 @@ func (m *model) scope(w *window) *story.Scope {
 	}
 }
 
-// noteUnanswered keeps the fetches of a line that may have taken records. A group without deliveries has none that wait.
+// noteUnanswered keeps the fetches of an event that may have taken records. A group without deliveries has none that wait.
 func (m *model) noteUnanswered(e *story.Event) {
 	f, ok := coverage.UnansweredFetches(&e.Event)
 	if !ok {
@@ -91,7 +91,7 @@ func (m *model) control(e *story.Event) {
 		if isFinding {
 			return
 		}
-		// Another sink than the one that the page reads has lost lines.
+		// Another sink than the one that the page reads has lost events.
 		m.notes.add(Note{Kind: "audit_gap", Lost: c.LostEvents(), Reason: cmp.Or(c.Reason, c.Sink, c.Kind), Groups: c.Groups, Proxy: m.named(e.Proxy.Instance)}, e.At())
 	case event.KindRules:
 		m.describeRules(e.Line)
@@ -125,7 +125,7 @@ func (m *model) chaosNotes(now time.Time) (all []Note) {
 	return all[:min(len(all), maxNotes)]
 }
 
-// miss notes that the page has not read some events.
+// recordMissedEvents adds a gap for events that the page has not read.
 func (m *model) miss() {
 	m.addGap(coverage.Gap{To: m.end.Std()})
 }
@@ -150,5 +150,5 @@ func (m *model) addGap(gap coverage.Gap) {
 	m.setLacks(outside)
 }
 
-// setLacks sets the gaps that no line reports.
+// setLacks sets the gaps that no event reports.
 func (m *model) setLacks(outside []coverage.Gap) { m.lacks = slices.Concat(m.gaps, outside) }

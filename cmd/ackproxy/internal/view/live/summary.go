@@ -8,8 +8,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
 )
 
-// summaryView has what the page says about the selected group whatever its verdicts are, as the first lines of
-// "ackproxy report" do.
+// summaryView has what the page says about the selected group whatever its verdicts are, as the first rows of "ackproxy report" do.
 type summaryView struct {
 	checksView // its Lag is that of the topics whose lag is known
 
@@ -18,15 +17,15 @@ type summaryView struct {
 
 	TopicsWithoutLag     int   `json:"topics_without_lag,omitempty"`
 	PartitionsWithoutLag int   `json:"partitions_without_lag,omitempty"` // in the other topics
-	LagAt                int64 `json:"lag_at,omitempty"`                 // when the brokers told it, in milliseconds
+	LagAt                int64 `json:"lag_at,omitempty"`                 // when the brokers reported it, in milliseconds
 	OldestWaitingMs      int64 `json:"oldest_waiting_ms,omitempty"`
 
 	DeadLetters *int64 `json:"dead_letters,omitempty"` // nil if that is not known
 	Since       int64  `json:"since,omitempty"`        // from when they are counted, in milliseconds
-	Incomplete  bool   `json:"incomplete,omitempty"`   // the page lacks lines, so there may be more
+	Incomplete  bool   `json:"incomplete,omitempty"`   // the page lacks events, so there may be more
 
 	LastDelivery int64 `json:"last_delivery,omitempty"` // in milliseconds
-	// BeginsLate says that the log has lines from before Since that the answers would cover, and that the page has not read.
+	// BeginsLate says that the log has events from before Since that the checks would cover, and that the page has not read.
 	BeginsLate bool `json:"begins_late,omitempty"`
 }
 
@@ -74,7 +73,7 @@ func ongoingKinds(r *findings.Report, group string) map[findings.Question][]find
 	return kinds
 }
 
-// countedSince returns from when a report has the totals of its topics. A full window forgets them only in steps.
+// countedSince returns from when a report has the totals of its topics. A full window evicts them only in steps.
 func countedSince(r *findings.Report) time.Time {
 	if r.To.Sub(r.From) < FindingsWindow {
 		return r.From

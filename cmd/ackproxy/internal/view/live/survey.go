@@ -18,7 +18,7 @@ type survey struct {
 	locks  []Note // locks that are about to expire
 }
 
-// surveyed returns the survey of the current second.
+// surveyed returns the overview of the current second.
 func (m *model) surveyed(now time.Time) *survey {
 	if s := &m.survey; now.Sub(s.at) < 900*time.Millisecond {
 		return s
