@@ -181,7 +181,8 @@ func (t *teller) lapse(d *story.Delivery, s *story.Step) {
 	if e.Lease.Reason != event.ReasonReleased || &d.Steps[0] == s {
 		t.row(s.At, term.Red, reason, rest)
 	}
-	if e.Type != event.TypePresumedArchived || d != t.of.Last || t.of.State != story.Archived && t.of.State != story.DeadLettered { // otherwise the presumption was wrong
+	isArchived := t.of.State == story.Archived || t.of.State == story.DeadLettered
+	if e.Type != event.TypePresumedArchived || d != t.of.Last || !isArchived { // otherwise the presumption was wrong
 		return
 	}
 	rest = ": the delivery limit is %d."
@@ -198,10 +199,11 @@ func (t *teller) verdict(s *story.Step) {
 	case "accepted":
 	case "refused":
 		rest := "."
+		hasMessage := v.ErrorMessage != nil && *v.ErrorMessage != ""
 		switch {
 		case s.Late:
 			rest += " " + term.Visible(e.Client()) + " no longer held the record."
-		case v.ErrorMessage != nil && *v.ErrorMessage != "" && (s.ForwardedAckType == event.AckRenew || v.ErrorName != "INVALID_RECORD_STATE"):
+		case hasMessage && (s.ForwardedAckType == event.AckRenew || v.ErrorName != "INVALID_RECORD_STATE"):
 			// For other acknowledgements, the message of that error says less than the sentences below.
 			rest += fmt.Sprintf(" It said: %.300q", *v.ErrorMessage)
 		case v.Scope == "request":
@@ -252,7 +254,8 @@ func policyText(a *event.Action, s *story.Step, offset int64) string {
 		named := s.DeadLetter != nil && s.Event.DeadLetters != nil
 		change := s.Event.ChangeAt(offset)
 		retried := s.ForwardedAckType == event.AckRelease && change != nil && change.Name != a.Name
-		if a.CountsDeadLetters() && (named || s.DeadLetter == nil && (s.ClientAckType != event.AckReject || retried)) {
+		isForOtherRecords := s.DeadLetter == nil && (s.ClientAckType != event.AckReject || retried)
+		if a.CountsDeadLetters() && (named || isForOtherRecords) {
 			return "" // the record's letter has a sentence of its own, or the letters are for other records
 		}
 	case "delay":
