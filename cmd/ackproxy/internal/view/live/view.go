@@ -20,7 +20,7 @@ import (
 // query describes the viewer's screen.
 type query struct {
 	open, sort, filter string
-	group              string // that the viewer has selected; all panels show only this one
+	group              string // the selected group; all panels show only this one
 	page, size         int
 }
 
@@ -62,10 +62,7 @@ type windowView struct {
 	Runs      runsView       `json:"runs"`
 }
 
-// runsView encodes runs as short arrays: first offset, last offset, state, delivery count. Held runs also have the
-// number of the member and the end of the lock. Others may have two zeros there, followed by the assumed delivery limit
-// and by whether the dead letter lacks its payload. If a held run's lock does not have the usual duration, as after a
-// Renew, the time of its delivery comes last, at index 8.
+// runsView encodes ranges as short arrays: first offset, last offset, state, delivery count. Held ranges also have the number of the member and the end of the lock. Others may have two zeros there, followed by the assumed delivery limit and by whether the dead letter lacks its payload. If a held range's lock does not have the usual duration, as after a Renew, the time of its delivery comes last, at index 8.
 type runsView struct {
 	runs []run
 	in   *story.Scope
@@ -106,7 +103,7 @@ func (v runsView) MarshalJSON() ([]byte, error) {
 	return append(b, ']'), nil
 }
 
-// alike reports whether a run continues another one and looks the same.
+// alike reports whether a range continues another one and looks the same.
 func (r *run) alike(last int64, other *run, result story.Result, in *story.Scope) bool {
 	return r.first == last+1 && r.Count == other.Count && r.LacksPayload() == other.LacksPayload() && r.Result(in) == result
 }

@@ -41,16 +41,15 @@ type window struct {
 	changed      int64 // number of changes
 	recent       recent
 	spare        []run
-	size         int // events that the runs remember
+	size         int // events that the ranges retain
 	forgotten    forgotten
 	facts        *groupFacts
 	streams      map[string]bool // that have served the group with the topic
-	ends         micros.Time     // when the first lock expires, at the time of the last survey; 0 if nothing is held
-	since        micros.Time     // when the oldest held record was delivered, likewise
+	ends         micros.Time     // when the first lock expires, at the time of the last overview; 0 if nothing is held
+	since        micros.Time     // when the oldest held record was delivered, as of the last overview; 0 if nothing is held
 }
 
-// edit calls change for each run between two offsets. change returns the new delivery. Unknown offsets come with the
-// zero delivery. If change returns that again, they stay unknown.
+// edit calls change for each range between two offsets. change returns the new delivery. Unknown offsets come with the zero delivery. If change returns that again, they stay unknown.
 func (w *window) edit(first, last int64, change func(run) delivery) {
 	i, _ := slices.BinarySearchFunc(w.runs, first, func(r run, at int64) int {
 		if r.last < at {
@@ -102,7 +101,7 @@ func sizeOf(runs []run) (n int) {
 	return n
 }
 
-// put appends a run, and joins it with the previous one if possible.
+// put appends a range, and joins it with the previous one if possible.
 func (w *window) put(r run) {
 	if r.Size() == 0 {
 		return
@@ -128,7 +127,7 @@ func (w *window) bounds(in *story.Scope) (first, last int64) {
 	return last + 1, last
 }
 
-// trim forgets records far before the first open one.
+// trim drops records far before the first open one.
 func (w *window) trim(in *story.Scope) {
 	first, last := w.bounds(in)
 	from := max(first-trail, last-most)

@@ -1,4 +1,4 @@
-// Package proxies reads the status of proxies: from an admin port, from an audit topic, or from lines.
+// Package proxies reads the status of proxies: from an admin port, from an audit topic, or from audit events. Start with FromPort.
 package proxies
 
 import (
@@ -24,10 +24,10 @@ const (
 	maxAnswer  = 256 << 20
 )
 
-// ErrNoRoute means that something answers at an address, but does not know the path, as an older release.
+// ErrNoRoute means that something responds at an address, but does not know the path, as an older release.
 var ErrNoRoute = errors.New("no such path")
 
-// NoAnswer is the error if nothing answers at an address.
+// NoAnswer is the error if nothing responds at an address.
 type NoAnswer struct {
 	Address string
 	Err     error
@@ -98,7 +98,7 @@ func FromPort(ctx context.Context, base string, warn source.Warn) (found roster.
 	return found, err
 }
 
-// RuleFiles asks a proxy on this machine where its rules are. The answer is only a claim.
+// RuleFiles asks a proxy on this machine where its rules are. The response is only a claim.
 func RuleFiles(ctx context.Context, base string) (all []proxystatus.RuleFile, err error) {
 	err = get(ctx, base+"/rule-files", &all, func() bool { return all != nil })
 	return all, err
@@ -107,7 +107,7 @@ func RuleFiles(ctx context.Context, base string) (all []proxystatus.RuleFile, er
 // Ready returns nil if the proxy or the fleet page with a base URL says that it is ready.
 func Ready(ctx context.Context, base string) error { return checkHealth(ctx, base+"/readyz") }
 
-// Alive is like Ready, but does not depend on the brokers.
+// Alive is like CheckReady, but does not depend on the brokers.
 func Alive(ctx context.Context, base string) error { return checkHealth(ctx, base+"/livez") }
 
 func checkHealth(ctx context.Context, url string) error {

@@ -1,4 +1,4 @@
-// Package remedy writes the commands that apply what a finding advises, for the report and the live page.
+// Package remedy writes the commands that apply what a finding advises, for the report and the web UI. Start with Target.
 package remedy
 
 import (
@@ -38,7 +38,7 @@ func Needs(f *findings.Finding) string {
 		`. Write "rules: []" or the inline rules into a file, and restart with --rules FILE; a pod needs the annotation ackproxy.io/rules.`
 }
 
-// End returns the command that ends the rule of a limit in force, or nothing.
+// End returns the command that ends the rule of an active limit, or nothing.
 func (t Target) End(f *findings.Finding) string {
 	if _, byRule := f.Causes[event.ReasonRule]; f.Kind != findings.Limited || !f.Ongoing || !byRule {
 		return ""

@@ -31,7 +31,7 @@ type eventWriter struct {
 	Focus func(event.Range) bool
 	// TopicName, if set, names the topic of a line that has only its id. It may return "".
 	TopicName func(id string) string
-	widths    [4]int // widths of the columns; they grow with their content, up to widest
+	widths    [4]int // widths of the columns; they grow with their content, up to maxColumnWidth
 	buf       bytes.Buffer
 }
 
@@ -62,7 +62,7 @@ func (w *eventWriter) Write(lines []byte) (int, error) {
 // told is an event as cells, followed by remarks. The most important remark comes first.
 type told struct {
 	who, what, where, offsets string
-	style                     term.Style // style of what
+	style                     term.Style // style of action
 	rest                      []remark
 }
 
@@ -227,7 +227,7 @@ func (w *eventWriter) ack(e *story.Event, t *told) {
 	}
 }
 
-// verdict adds the answer of the broker, and the policies that took part.
+// verdict adds the response of the broker, and the policies that took part.
 func (w *eventWriter) verdict(e *story.Event, t *told) {
 	answer := remark{term.Plain, "ok"}
 	switch v := &e.Verdict; {

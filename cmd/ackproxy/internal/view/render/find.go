@@ -20,8 +20,7 @@ type Findings struct {
 	Record  source.Record
 	Events  []*story.Event
 	Damaged int // lines that may be about the record, but cannot be parsed
-	// Log has what the lines show about the log as a whole. If a source yields only some lines of its streams, replace
-	// what is wrong for it, above all the Lacks: they are the holes in the numbers of the lines.
+	// Log has what the lines show about the log as a whole. If a source yields only some lines of its streams, replace what is wrong for it, above all the Gaps: they are the holes in the numbers of the lines.
 	Log story.Log
 }
 

@@ -11,7 +11,7 @@ import (
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
-// maxLimits is how many limits the answer about a record has. Those in force come first.
+// maxLimits is how many limits are shown for a record. Active limits come first.
 const maxLimits = 5
 
 // describeLimits gives each time its date, because a record can be of any day.

@@ -141,8 +141,7 @@ func aboutLetter(s *story.Story) string {
 	return " The log shows no dead letter."
 }
 
-// lacksRelease reports whether only the line about the delivery limit tells of the last Release. The line of the Release
-// itself would name the dead letter.
+// isLastReleaseEventMissing reports whether only the event about the delivery limit shows the last Release. The event of the Release itself would name the dead letter.
 func lacksRelease(s *story.Story) bool {
 	told := false
 	for _, step := range s.Last.Steps {
@@ -154,7 +153,7 @@ func lacksRelease(s *story.Story) bool {
 	return told
 }
 
-// withoutPayload says that a letter lacks its payload, and why. It is empty for other letters.
+// missingPayloadClause says that a dead letter lacks its payload, and why. It is empty for other dead letters.
 func withoutPayload(l *event.DeadLetters) string {
 	switch {
 	case !l.LacksPayload() && l.Payload != event.PayloadOmitted:

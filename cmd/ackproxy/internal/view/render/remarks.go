@@ -91,7 +91,7 @@ func (w *eventWriter) deadLetters(e *story.Event, t *told) {
 	}
 }
 
-// toldInstead says what the client got if policies kept the broker's answer from it.
+// toldInstead says what the client got if policies kept the broker's response from it.
 func toldInstead(e *story.Event) (text string) {
 	for i := range e.Policy {
 		switch a := &e.Policy[i]; {

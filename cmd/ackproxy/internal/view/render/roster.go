@@ -28,7 +28,7 @@ var RosterColumns = []string{"proxy", "release", "state", "last seen", "rules", 
 // Cell is a cell of a table.
 type Cell struct {
 	Text   string `json:"text"`
-	Marked bool   `json:"marked,omitempty"` // it needs a look
+	Marked bool   `json:"marked,omitempty"` // it needs attention
 }
 
 // RosterRow is a proxy in words, for a terminal and for the page.

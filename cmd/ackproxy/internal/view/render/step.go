@@ -192,7 +192,7 @@ func (t *teller) lapse(d *story.Delivery, s *story.Step) {
 	t.row(time.Time{}, term.Alarm, "That was its last delivery", fmt.Sprintf(rest, e.Lease.AssumedLimit))
 }
 
-// verdict writes the answer of the broker, unless it was a plain success.
+// verdict writes the response of the broker, unless it was a plain success.
 func (t *teller) verdict(s *story.Step) {
 	e := s.Event
 	switch v := &e.Verdict; v.State {
@@ -256,10 +256,10 @@ func policyText(a *event.Action, s *story.Step, offset int64) string {
 		retried := s.ForwardedAckType == event.AckRelease && change != nil && change.Name != a.Name
 		isForOtherRecords := s.DeadLetter == nil && (s.ClientAckType != event.AckReject || retried)
 		if a.CountsDeadLetters() && (named || isForOtherRecords) {
-			return "" // the record's letter has a sentence of its own, or the letters are for other records
+			return "" // the record's dead letter has a sentence of its own, or it has none
 		}
 	case "delay":
-		if a.ReplyMs > 0 { // the line is made before that wait, which the end of an injected fault cuts short
+		if a.ReplyMs > 0 { // the event is made before that wait, which the end of an injected fault cuts short
 			return "Policies took up to " + lasting(a.ForwardMs+a.ReplyMs)
 		}
 		return "Policies took " + lasting(a.ForwardMs+a.ReplyMs)
