@@ -42,10 +42,10 @@ func (m *Consumer) In(group string) *Consumer {
 	return m
 }
 
-// Control adds a control line of the member's proxy.
+// Control adds a control event of the member's proxy.
 func (m Consumer) Control(at float64, members string) { m.Log.Control(m.Proxy, at, members) }
 
-// Crash adds the line that reports that the member's proxy was killed.
+// Crash adds the event that reports that the member's proxy was killed.
 func (m Consumer) Crash(at float64) {
 	m.Control(at, `"kind":"start","previous":[{"ended":"cut_off","stream":"`+m.Proxy+`/1"}]`)
 }
@@ -53,7 +53,7 @@ func (m Consumer) Crash(at float64) {
 // TopicID returns the id of a topic.
 func TopicID(name string) string { return (name + "AAAAAAAAAAAAAAAAAAAAAA")[:22] }
 
-// Line adds a line. rest has its members after "target".
+// Line adds an event. rest has its JSON fields after "target".
 func (m Consumer) Line(typ string, at float64, rest string) { m.line(typ, at, 0, rest) }
 
 func (m Consumer) line(typ string, at, took float64, rest string) {
@@ -77,7 +77,7 @@ func (m Consumer) actorAndTarget() string {
 		quote(m.Principal), m.Host, quote(m.Client), quote(m.ID), cmp.Or(m.Broker, 1), quote(m.Group), topic, quote(TopicID(m.Topic)), m.Partition)
 }
 
-// request returns the member of a line for the nth request of a connection.
+// requestJSON returns the field "request" for the nth request of a connection.
 func (m Consumer) request(at float64, n int64, closes bool) string {
 	return fmt.Sprintf(`"request":{"api":"ShareAcknowledge","carrier":"share_acknowledge","api_key":79,"api_version":2,"correlation_id":%d,"connection":"c-%d",`+
 		`"session_epoch":%d,"closes_session":%t,"renew_ack":false,"decode":"exact"}`, n+17, 6, 1+int64(2*at), closes)
@@ -94,15 +94,15 @@ func (m Consumer) Claim(at float64, first, last int64, kind, verdict string) {
 		m.request(at, 1413, false), first, last, kind, verdict))
 }
 
-// EmptyFetches has the members of "requests" for fetches without records.
+// EmptyFetches has the fields of "requests" for fetches without records.
 const EmptyFetches = `"api":"ShareFetch","confirmed":true,"longest_ms":510`
 
-// Requests adds a line that counts requests. members has the other members of "requests".
+// Requests adds an event that counts requests. fields has the other fields of "requests".
 func (m Consumer) Requests(from, to float64, count int, members string) {
 	m.Line(event.TypeRequests, to, fmt.Sprintf(`"requests":{"from":%s,"count":%d,%s}`, m.Stamp(from), count, members))
 }
 
-// Unanswered adds the line about fetches of the member's group whose answers its proxy has not seen.
+// Unanswered adds the event about fetches of the member's group whose responses its proxy has not seen.
 func (m Consumer) Unanswered(from, to float64, count int) {
 	limit := m.limit()
 	if m.LimitSource == event.LimitAssumed {

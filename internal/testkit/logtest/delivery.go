@@ -52,7 +52,7 @@ func (d *Delivery) held(at float64) string {
 		d.First, d.Last, d.Count, d.Stamp(d.At), (at-d.At)*1000, (d.Until-d.At)*1000, d.limitMembers())
 }
 
-// Ack adds an acknowledgement of all records. members are a verdict and further members; the default is Accepted.
+// Ack adds an acknowledgement of all records. fields are a verdict and further fields; the default is Accepted.
 func (d *Delivery) Ack(at float64, kind string, members ...string) {
 	d.ack(at, fmt.Sprintf(`"asked":[{"first":%d,"last":%d,"type":%q}],"forwarded":"same"`, d.First, d.Last, kind), members)
 	applied := len(members) == 0 || members[0] == Accepted
@@ -121,15 +121,15 @@ func (d *Delivery) Lapse(at float64, reason string) {
 	d.Line(typ, at, fmt.Sprintf(`"lease":{"connection":"c-6","ranges":%s,"records":%d,"reason":%q,"confidence":"inferred"%s}`, d.held(at), d.Last-d.First+1, reason, rest))
 }
 
-// Expire adds the line that a proxy writes two seconds after the end of a lock.
+// Expire adds the event that a proxy writes two seconds after the end of a lock.
 func (d *Delivery) Expire() { d.Lapse(d.Until+2, event.ReasonLockTimeout) }
 
-// Letters returns the member of a line that names dead letters for all records.
+// Letters returns the JSON field that names dead letters for all records.
 func (d *Delivery) Letters() string {
 	return Letters(d.First, d.Last, "")
 }
 
-// Letters returns the member of a line that names dead letters. With a reason, they lack their payload.
+// Letters returns the JSON field that names dead letters. With a reason, they lack their payload.
 func Letters(first, last int64, reason string) string {
 	payload := `"full"`
 	if reason != "" {

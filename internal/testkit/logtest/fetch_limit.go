@@ -6,7 +6,7 @@ import (
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
-// Terms of limits, as members of "limit".
+// Terms of limits, as fields of "limit".
 const (
 	PauseByRule = `"policy":"rules","rule":"database-down","match":"type fetch","pause":true,"all_members":true`
 	RateByRule  = `"policy":"rules","rule":"go-slowly","match":"type fetch","rate_per_member":3,"all_members":true`
@@ -22,7 +22,7 @@ type ReportedLimit struct {
 	from          float64
 }
 
-// Limited adds the line of a limit for each minute between two times. terms has the members of "limit" but for the group.
+// Limited adds the event of a limit for each minute between two times. terms has the fields of "limit" but for the group.
 func (m Consumer) Limited(from, to float64, reason, terms string) ReportedLimit {
 	l := ReportedLimit{m, reason, terms, from}
 	for at := from; at <= to; at += 60 {

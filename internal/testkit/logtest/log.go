@@ -1,4 +1,4 @@
-// Package logtest builds audit logs for tests and benchmarks. Its lines have all members that a proxy writes, and so
+// Package logtest builds audit logs for tests and benchmarks. Its lines have all fields that a proxy writes, and so
 // their size.
 //
 // A test scripts what the Consumers of a Log do, with times in seconds since Start. A Proxy writes many lines by a clock
@@ -26,7 +26,7 @@ func Time(at float64) time.Time {
 	return Start.Add(time.Duration(math.Round(at*1e6)) * time.Microsecond)
 }
 
-// Verdicts, as members of a line.
+// Verdicts, as fields of an event.
 const (
 	Accepted     = `"verdict":{"state":"accepted","scope":"partition","answered_by":"broker","error_code":0,"error_name":"NONE","error_message":null}`
 	Refused      = `"verdict":{"state":"refused","scope":"partition","answered_by":"broker","error_code":121,"error_name":"INVALID_RECORD_STATE","error_message":null}`
@@ -50,7 +50,7 @@ type Log struct {
 	LimitSource string // "broker" if it is empty
 
 	omitsUsualLimit bool   // as older releases do
-	infersEnds      bool   // a Release at the limit is followed by the line that presumes the record archived
+	infersEnds      bool   // a Release at the limit is followed by the event that presumes the record archived
 	run             string // the end of the streams' ids; "1" if it is empty
 
 	lines   []line
@@ -80,7 +80,7 @@ func quote(text string) string {
 	return string(b)
 }
 
-// add adds a line. took is the time from a request, which was sent at the time at, to its answer.
+// add adds an event. took is the time from a request, which was sent at the time at, to its response.
 func (l *Log) add(proxy, typ string, at, took float64, rest string) {
 	when := `"event":` + l.Stamp(at)
 	if typ == event.TypeAck || typ == event.TypeSession {
@@ -104,7 +104,7 @@ func (l *Log) appendLine(dst []byte, one line, seq uint64) []byte {
 	return append(append(dst, one.members...), "}\n"...)
 }
 
-// appendHeader appends the start of a line, up to its number. Readers take the time of writing from the id.
+// appendHeader appends the start of an event, up to its number. Readers take the time of writing from the id.
 func appendHeader(dst []byte, typ string, written time.Time, stream string, seq uint64) []byte {
 	var millis [10]byte
 	for i := range millis {
@@ -132,7 +132,7 @@ func (l *Log) Written() (all []string) {
 // String returns the log as the text of a file.
 func (l *Log) String() string { return strings.Join(l.Lines(), "") }
 
-// Control adds a control line with these members.
+// Control adds a control event with these fields.
 func (l *Log) Control(proxy string, at float64, members string) {
 	l.add(proxy, event.TypeControl, at, 0, `"control":{`+members+`}`)
 }

@@ -27,7 +27,7 @@ func (p *Proxy) Stream() string { return p.Name + "/" + p.run() }
 // TopicID returns the id of the topic.
 func (p *Proxy) TopicID() string { return TopicID(p.Topic) }
 
-// advance moves the clock on by less than most, and returns the new time in seconds since Start.
+// advance moves the clock on by less than maxStep, and returns the new time in seconds since Start.
 func (p *Proxy) advance(most time.Duration) float64 {
 	if p.Now.IsZero() {
 		p.Now = time.Now()
@@ -50,7 +50,7 @@ func (p *Proxy) appendLines(dst []byte, script func(Consumer)) []byte {
 	return lines.Bytes()
 }
 
-// Acquire appends the line for a delivery.
+// Acquire appends the event for a delivery.
 func (p *Proxy) Acquire(dst []byte, first, last int64, count int) []byte {
 	return p.appendLines(dst, func(m Consumer) { m.Deliver(p.advance(time.Millisecond), first, last, count) })
 }

@@ -45,7 +45,7 @@ func (r *Run) openControl(kind, members string) []byte {
 		stamp(r.Now), r.Name, kind, members)
 }
 
-// Control writes a control line. members is empty, or JSON members that each follow a comma.
+// Control writes a control event. fields is empty, or JSON fields that each follow a comma.
 func (r *Run) Control(kind, members string) {
 	r.write(append(r.openControl(kind, members), "}}\n"...))
 }
@@ -80,7 +80,7 @@ func (r *Run) Work(n int) {
 	}
 }
 
-// Late writes the line of an acknowledgement that was requested at an earlier time.
+// Late writes the event of an acknowledgement that was requested at an earlier time.
 func (r *Run) Late(requested time.Time) {
 	r.advance(time.Millisecond)
 	m := new(Log).Member(r.Name)

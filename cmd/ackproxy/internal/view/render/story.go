@@ -1,4 +1,4 @@
-// Package render turns stories and events into text.
+// Package render turns record histories, audit events and the status of proxies into text and JSON. Start with PrintStory and NewEventWriter.
 package render
 
 import (
@@ -182,8 +182,7 @@ func (t *teller) timeline(s *story.Story) {
 	}
 }
 
-// comesAfter reports whether a step is told after next, the delivery that follows d. The clocks of two proxies may differ,
-// so between them it moves only an acknowledgement that came too late.
+// comesAfter reports whether a step is shown after next, the delivery that follows d. The clocks of two proxies may differ, so between them it moves only an acknowledgement that came too late.
 func comesAfter(step *story.Step, d, next *story.Delivery) bool {
 	if next == nil || !next.Began().After(d.Began()) || !step.At.After(next.Began()) {
 		return false

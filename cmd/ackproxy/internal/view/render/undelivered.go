@@ -197,7 +197,7 @@ func position(u *story.Undelivered) (sentences []string) {
 	return sentences
 }
 
-// howPassed names the ways in which a group gets beyond a record without a line about it.
+// howPassed names the ways in which a group gets beyond a record without an event about it.
 func howPassed(u *story.Undelivered) []string {
 	unseen := "a member got it without these proxies, or while they wrote to another log"
 	if len(u.Gaps) > 0 {
