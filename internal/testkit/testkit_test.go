@@ -66,7 +66,7 @@ func TestUntil(t *testing.T) {
 			return calls == 3
 		})
 		if calls != 3 {
-			t.Errorf("%d calls", calls)
+			t.Errorf("calls of the condition: got %d, want 3", calls)
 		}
 
 		ctx, cancel := context.WithTimeout(t.Context(), Patience)

@@ -62,7 +62,7 @@ func TestStrayAnnotations(t *testing.T) {
 	} {
 		r, err := Manifest(fmt.Appendf(nil, "kind: Deployment\nmetadata: {annotations: {%s}}\nspec: {template: {metadata: {annotations: {%s}}, spec: %s}}", c.ofOwner, c.ofPod, podSpec), Options{})
 		if err != nil || !strings.Contains(fmt.Sprint(r.Warnings), c.want) {
-			t.Errorf("%+v: %q, %v", c, r.Warnings, err)
+			t.Errorf("case %+v: got warnings %q and error %v, want the case's warning", c, r.Warnings, err)
 		}
 	}
 }

@@ -41,7 +41,7 @@ func TestGolden(t *testing.T) {
 			}
 			again, err := Manifest(got, Options{})
 			if err != nil || again.Changed != 0 || string(again.Manifest) != string(got) {
-				t.Errorf("the second time %d more, %v", again.Changed, err)
+				t.Errorf("second injection: changed %d pods with error %v, want an identical manifest", again.Changed, err)
 			}
 		})
 	}
@@ -83,7 +83,7 @@ func mustInject(t *testing.T, manifest string) Result {
 	t.Helper()
 	r, err := Manifest([]byte(manifest), Options{})
 	if err != nil {
-		t.Fatalf("%v\n%s", err, manifest)
+		t.Fatalf("injection failed: %v\n%s", err, manifest)
 	}
 	return r
 }
@@ -130,7 +130,7 @@ func TestWorkloads(t *testing.T) {
 	} {
 		r := mustInject(t, strings.ReplaceAll(manifest, "%", podSpec))
 		if r.Changed != want || strings.Count(string(r.Manifest), "initContainers") != want || (want == 0) != (len(r.Warnings) > 0) {
-			t.Errorf("%s: %d pods, %q", manifest, r.Changed, r.Warnings)
+			t.Errorf("%s: got %d changed pods and warnings %q, want %d pods, and warnings only for 0", manifest, r.Changed, r.Warnings, want)
 		}
 	}
 }
@@ -140,7 +140,7 @@ func TestNewAnnotationsOnAnInjectedManifest(t *testing.T) {
 	r := mustInject(t, strings.Replace(injected, "a: b", `ackproxy.io/image: "new:2", set.ackproxy.io/listen.bootstrap: "127.0.0.1:1", ackproxy.io/config: "policies: [{name: a, builtin: dlq}]"`, 1))
 	contains(t, describe(t, r.Manifest), `"image":"new:2"`, "app KAFKA_BOOTSTRAP_SERVERS=127.0.0.1:1", "ACKPROXY_UPSTREAM_BOOTSTRAP=kafka:9092", "1088Mi")
 	if n := strings.Count(string(r.Manifest), "restartPolicy"); n != 1 {
-		t.Errorf("%d sidecars", n)
+		t.Errorf("sidecars: got %d, want 1", n)
 	}
 }
 

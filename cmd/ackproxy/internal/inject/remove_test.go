@@ -32,7 +32,7 @@ func TestRemovalOfAReleasedSidecar(t *testing.T) {
 	got := mustInject(t, optOut(t, []byte(mustRead(t, "testdata/released.txt")))).Manifest
 	const want = `{"containers":[{"env":[{"name":"KAFKA_SECURITY_PROTOCOL","value":"SASL_SSL"}],"envFrom":[{"configMapRef":{"name":"settings"}}],"name":"app"}]}`
 	if spec := toJSON(mustMean(t, got)["spec"]); spec != want {
-		t.Error(spec)
+		t.Errorf("spec after removal: got %s, want %s", spec, want)
 	}
 }
 

@@ -29,7 +29,7 @@ func injectWith(t *testing.T, manifest string, values ...string) Result {
 	}
 	r, err := Manifest([]byte(manifest), Options{Values: v})
 	if err != nil {
-		t.Fatalf("%v\n%s", err, manifest)
+		t.Fatalf("injection failed: %v\n%s", err, manifest)
 	}
 	return r
 }
@@ -82,7 +82,7 @@ func TestEveryValueOfTheChartIsKnown(t *testing.T) {
 	}
 	_, err := ReadValues(File{"values.yaml", []byte(toJSON(all))})
 	if len(all) < 10 || strings.Contains(fmt.Sprint(err), "unknown key") {
-		t.Errorf("%d values: %v", len(all), err)
+		t.Errorf("chart values: got %d and error %v, want at least 10 and no unknown key", len(all), err)
 	}
 }
 

@@ -17,7 +17,7 @@ import (
 func mustMean(t *testing.T, manifest []byte) (o object) {
 	t.Helper()
 	if err := kubernetes.Unmarshal(manifest, &o); err != nil {
-		t.Fatalf("%v\n%s", err, manifest)
+		t.Fatalf("parsing the manifest: %v\n%s", err, manifest)
 	}
 	return o
 }
@@ -80,7 +80,7 @@ func TestFormsOfAManifest(t *testing.T) {
 	contains(t, want, kept, `"a b"`)
 	for name, form := range filestest.Forms(manifest) {
 		if got := string(mustInject(t, string(form)).Manifest); got != want {
-			t.Errorf("%s:\n%s", name, got)
+			t.Errorf("manifest as %s: got\n%s\nwant\n%s", name, got, want)
 		}
 	}
 	asJSON, _ := kubernetes.YAMLToJSON([]byte("kind: Pod\nanswer: 'yes'\nspec: " + podSpec))
@@ -112,7 +112,7 @@ func FuzzManifest(f *testing.F) {
 	f.Fuzz(func(t *testing.T, in []byte) {
 		if r, err := Manifest(in, Options{}); err == nil && r.Changed > 0 {
 			if _, err := read(r.Manifest); err != nil {
-				t.Errorf("%v\n%s", err, r.Manifest)
+				t.Errorf("reading the injected manifest: %v\n%s", err, r.Manifest)
 			}
 		}
 	})

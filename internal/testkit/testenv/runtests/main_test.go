@@ -76,7 +76,7 @@ func wantTexts(t *testing.T, out string, texts ...string) {
 func TestReportsEveryFailure(t *testing.T) {
 	out, err := inModule(t, "")
 	if err == nil || strings.Contains(out, "noise") {
-		t.Errorf("%v\n%s", err, out)
+		t.Errorf("got error %v, want a failure without the output of passing tests:\n%s", err, out)
 	}
 	wantTexts(t, out, "wrong value", "last words", "undefined: nowhere", "Kafka (1)", "s a:TestPass\n", "2 passed, 3 failed")
 	wantTexts(t, out, "a:TestCases/left", "not today")
@@ -94,20 +94,20 @@ func TestLogLinesLeaveRoomForTheError(t *testing.T) {
 func TestRepeatsOnlyWhatIsNamed(t *testing.T) {
 	out, err := inModule(t, "a:TestFail b")
 	if err == nil {
-		t.Error("no error")
+		t.Error("a failing selection returned no error")
 	}
 	wantTexts(t, out, "0 passed, 2 failed", "ONLY='a:TestFail b'")
 
 	out, err = inModule(t, "a:TestPass")
 	if err != nil || !strings.HasSuffix(out, "test: 1 passed, 0 failed\n") {
-		t.Errorf("%v\n%s", err, out)
+		t.Errorf("got error %v, want 1 passed and 0 failed:\n%s", err, out)
 	}
 }
 
 func TestNameOfNoTestFails(t *testing.T) {
 	out, err := inModule(t, "a:TestPass a:TestTypo")
 	if err == nil {
-		t.Error("no error")
+		t.Error("an unknown test name returned no error")
 	}
 	wantTexts(t, out, "a:TestTypo has not run")
 }
@@ -144,7 +144,7 @@ func TestSelectsSubtests(t *testing.T) {
 func TestFailureByChance(t *testing.T) {
 	out, err := inModule(t, "d:TestSecondRun", "-count=3")
 	if err == nil {
-		t.Error("no error")
+		t.Error("a failure in a repeated run returned no error")
 	}
 	wantTexts(t, out, "2 passed, 1 failed", "make test ONLY='d:TestSecondRun' TESTFLAGS='-count=3'\n")
 }
@@ -213,7 +213,7 @@ func TestFilterInGOFLAGSFails(t *testing.T) {
 	t.Setenv("GOFLAGS", os.Getenv("GOFLAGS")+" -run=TestPass")
 	out, err := inModule(t, "a")
 	if err == nil {
-		t.Error("no error")
+		t.Error("a filter in GOFLAGS returned no error")
 	}
 	wantTexts(t, out, "GOFLAGS has -run=TestPass")
 }

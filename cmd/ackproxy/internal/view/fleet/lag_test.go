@@ -62,7 +62,7 @@ func TestLagMetrics(t *testing.T) {
 		}
 	}
 	if _, err := p.lag.refresh(ctx, source, []string{"elsewhere"}); err == nil || !strings.Contains(err.Error(), "elsewhere") {
-		t.Errorf("with a group of another cluster: %v", err)
+		t.Errorf("group of another cluster: got error %v, want one that names it", err)
 	}
 
 	cluster.Close()

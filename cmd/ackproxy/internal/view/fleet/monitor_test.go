@@ -28,7 +28,7 @@ func TestMonitor(t *testing.T) {
 	}
 	want := func(when string, silent int, orphaned int64) {
 		if s := m.summary(); len(s.silent) != silent || s.orphaned != orphaned {
-			t.Errorf("%s: %+v", when, s)
+			t.Errorf("%s: got summary %+v, want %d silent and %d orphaned", when, s, silent, orphaned)
 		}
 	}
 	m.setStatus(kafkalog.Status{Connected: true})
@@ -103,7 +103,7 @@ func TestStalledFollowerBlamesNoProxy(t *testing.T) {
 		m.heartbeat(audittopic.Entry{Stream: "a/1"}, time.Now())
 		time.Sleep(20 * time.Second)
 		if s := m.summary(); s.Connected || len(s.silent) > 0 {
-			t.Errorf("stalled: %+v", s)
+			t.Errorf("stalled follower: got %+v, want disconnected and no silent proxy", s)
 		}
 		for since := time.Duration(0); since < 2*audittopic.SilentAfter; since += time.Second {
 			m.setStatus(kafkalog.Status{Connected: true})

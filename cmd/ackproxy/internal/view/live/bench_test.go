@@ -48,7 +48,7 @@ func crowded(tb testing.TB, now time.Time) *feed {
 		f.read(source.Batch{}, new(Live).parse(crowd(now, round)), false)
 	}
 	if n, members := f.model.windows.Len(), f.model.members.Len(); n != 10_000 || members != 5000 {
-		tb.Fatalf("%d windows, %d members", n, members)
+		tb.Fatalf("got %d windows and %d members, want 10000 and 5000", n, members)
 	}
 	return f
 }

@@ -17,9 +17,9 @@ func TestChecksKeepAGroupWithoutMembers(t *testing.T) {
 
 	got := checksFor(topics, shown, "")
 	if len(got) != 2 || got[1].Group != "gone" || *got[1].Lag != 5 || got[1].Checks[findings.KeepsUp] != findings.Found || got[1].Reasons[findings.KeepsUp] != "b: why" {
-		t.Errorf("%+v", got)
+		t.Errorf("checks: got %+v, want two groups, the second being gone with lag 5 and a finding", got)
 	}
 	if got := checksFor(topics, shown, "bill"); len(got) != 1 {
-		t.Errorf("with a filter: %+v", got)
+		t.Errorf("checks with a filter: got %+v, want one group", got)
 	}
 }

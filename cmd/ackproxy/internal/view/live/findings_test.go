@@ -56,10 +56,10 @@ func TestBlockedPartition(t *testing.T) {
 	f := feedOf(t, lines...)
 	notes := attention(t, f, withLag(501), after(1201))
 	if len(notes) != 1 || !f.model.windowView(f.model.windows.Values()[0], after(1201)).Blocked {
-		t.Fatalf("%+v", notes)
+		t.Fatalf("notes: got %+v, want one note and a blocked window", notes)
 	}
 	if n := notes[0]; n.Kind != "blocked" || n.Records != 500 || n.Since != logtest.Start.UnixMilli() || n.Example.Offset != 0 || n.Text == "" {
-		t.Errorf("%+v", n)
+		t.Errorf("note: got %+v, want 500 records blocked by offset 0 since the start", n)
 	}
 	if notes := attention(t, feedOf(t, lines...), withLag(1), after(1201)); len(notes) > 0 {
 		t.Errorf("a long job with nothing behind it: %+v", notes)
@@ -87,7 +87,7 @@ func TestGapsAreFindings(t *testing.T) {
 		t.Errorf("%q, want %q", got, want)
 	}
 	if got := attention(t, f, silent, after(20).Add(FindingsWindow)); len(got) > 0 {
-		t.Errorf("later: %+v", got)
+		t.Errorf("notes after the findings window: got %+v, want none", got)
 	}
 }
 
@@ -101,7 +101,7 @@ func TestMissedLinesAreNoFinding(t *testing.T) {
 	f.read(source.Batch{Missed: 3, CaughtUp: true}, nil, true)
 	feedLines(t, f.model, p.Written()[4:]...)
 	if notes := attention(t, f, Config{}, after(60)); len(notes) > 0 {
-		t.Errorf("%+v", notes)
+		t.Errorf("notes after missed events: got %+v, want none", notes)
 	}
 }
 
@@ -119,7 +119,7 @@ func TestChosenGroupIsAloneInEveryPanel(t *testing.T) {
 	}
 	for _, panel := range []string{"windows", "groups", "checks", "attention", "rates", "series"} {
 		if text := string(v.sent[panel]); !strings.Contains(text, `"group":"billing"`) || strings.Contains(text, `"group":"billing-eu"`) {
-			t.Errorf("%s: %s", panel, text)
+			t.Errorf("panel %s: got %s, want only the group billing", panel, text)
 		}
 	}
 }
@@ -128,7 +128,7 @@ func TestInjectedFaultsAreTheFirstNote(t *testing.T) {
 	var l logtest.Log
 	l.Member("pod-a").Deliver(0, 0, 9, 1).Ack(1, "reject", logtest.Accepted, `"policy":[{"name":"chaos","action":"pass","reason":"rule slow"}]`)
 	if notes := attention(t, feedOf(t, l.Lines()...), Config{}, after(2)); len(notes) != 2 || !strings.Contains(notes[0].Text, "chaos rule slow") {
-		t.Errorf("%+v", notes)
+		t.Errorf("notes: got %+v, want two, the first about the chaos rule slow", notes)
 	}
 }
 

@@ -27,7 +27,7 @@ func TestNoAnswerIsOKWithUnreadLines(t *testing.T) {
 		checks := f.report(now, cfg).Checks
 		for _, question := range []findings.Question{findings.Accounted, findings.Succeeds} {
 			if (checks[question] == findings.OK) != (name == "up to date") {
-				t.Errorf("%s: %v", name, checks)
+				t.Errorf("%s: got checks %v, want ok only when up to date", name, checks)
 			}
 		}
 	}

@@ -52,13 +52,13 @@ func TestNoViewers(t *testing.T) {
 		l := New(Config{Open: func(ctx context.Context) source.Source { followers++; return source.Follow(ctx, a.Follow()) }})
 		synctest.Wait()
 		if followers != 0 {
-			t.Error("somebody follows before anybody looks")
+			t.Error("the log was opened before the first viewer came")
 		}
 		first := l.enter()
 		l.leave()
 		time.Sleep(linger / 2)
 		if again := l.enter(); again != first {
-			t.Error("who comes back soon finds another model")
+			t.Error("a viewer that returned soon got a new feed, want the same one")
 		}
 		time.Sleep(2 * linger)
 		l.leave()
@@ -124,7 +124,7 @@ func TestStream(t *testing.T) {
 		}
 	}
 	if fmt.Sprint(open.Start, open.End, open.Members, open.Runs[0][:5]) != "7 9 map[0:billing-1] [7 9 acquired 1 0]" {
-		t.Errorf("%+v", open)
+		t.Errorf("open window: got %+v, want offsets 7 to 9 acquired by billing-1", open)
 	}
 	if err := a.Close(t.Context()); err != nil {
 		t.Error(err)
@@ -168,7 +168,7 @@ func TestImpossibleOffsets(t *testing.T) {
 	}
 	w := m.windows.Values()[0]
 	if first, last := w.bounds(m.scope(w)); first != 5 || last != 9 || m.size != 1 {
-		t.Errorf("%d to %d in %d runs", first, last, m.size)
+		t.Errorf("window: got offsets %d to %d and size %d, want 5 to 9 and 1", first, last, m.size)
 	}
 }
 

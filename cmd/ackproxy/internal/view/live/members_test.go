@@ -26,7 +26,7 @@ func TestAgeAcrossRenewals(t *testing.T) {
 		feedLines(t, m, read...)
 		member := m.surveyed(after(1203)).groupsFor("").Rows[0].List[0]
 		if member.Oldest != 1203_000 || member.Late {
-			t.Errorf("%s: %+v", name, member)
+			t.Errorf("%s: got member %+v, want an age of 1203 s and not late", name, member)
 		}
 		runs, err := json.Marshal(m.windowView(m.windows.Values()[0], after(1203)).Runs)
 		want := fmt.Sprintf(`[[0,0,"acquired",1,0,%d,0,false,%d]]`, after(1200+logtest.SidecarLock).UnixMilli(), logtest.Start.UnixMilli())
@@ -112,7 +112,7 @@ func TestMembersOfEndedProxiesAreGone(t *testing.T) {
 		feedLines(t, m, p.Written()...)
 	}
 	if got := clientsOf(m.surveyed(after(4)).groupsFor("")); !slices.Equal(got, []string{"alive"}) {
-		t.Errorf("the page lists %q", got)
+		t.Errorf("listed clients: got %q, want only alive", got)
 	}
 }
 
@@ -140,7 +140,7 @@ func TestExplainWithoutEvents(t *testing.T) {
 			}
 		}
 		if code := ask("&events=no").Code; code != 400 {
-			t.Errorf("events=no: status %d", code)
+			t.Errorf("events=no: got status %d, want 400", code)
 		}
 	}
 }
@@ -154,6 +154,6 @@ func TestMemberLeavesInAnyOrderOfLines(t *testing.T) {
 	m := newModel()
 	feedLines(t, m, p.Written()...)
 	if got := clientsOf(m.surveyed(after(6)).groupsFor("")); len(got) > 0 {
-		t.Errorf("the page lists %q", got)
+		t.Errorf("listed clients: got %q, want none", got)
 	}
 }

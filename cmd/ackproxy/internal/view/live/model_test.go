@@ -62,7 +62,7 @@ func TestForgottenRecords(t *testing.T) {
 	p.Deliver(12, 1, 1000, 1).Ack(13, "accept", logtest.Accepted)
 	first.Lapse(14, "lock_timeout")
 	if _, v := viewOf(t, p.Written()...); v.InFlight != 0 || v.Lapsed != 1 {
-		t.Errorf("%d in flight, %d expired", v.InFlight, v.Lapsed)
+		t.Errorf("got %d records in flight and %d expired, want 0 and 1", v.InFlight, v.Lapsed)
 	}
 	p.Deliver(20, 0, 9, 1)
 	if m, v := viewOf(t, p.Written()...); v.InFlight != 10 || v.End != 9 || m.size != 1 {
@@ -79,7 +79,7 @@ func TestRepeatedRequests(t *testing.T) {
 		p.Line("share.ack", 2, `"ack":{"asked":[{"first":0,"last":0,"type":"accept"}],"forwarded":"same"},`+logtest.Accepted+`,"anomalies":["ack_not_held"]`)
 	}
 	if m, v := viewOf(t, p.Written()...); m.size > 128 || v.Runs.runs[0].Result(v.Runs.in).State != story.Rejected {
-		t.Errorf("size %d, %+v", m.size, v.Runs.runs[0].Result(v.Runs.in))
+		t.Errorf("got size %d and result %+v, want at most 128 and rejected", m.size, v.Runs.runs[0].Result(v.Runs.in))
 	}
 }
 

@@ -249,7 +249,7 @@ func TestLateAcknowledgement(t *testing.T) {
 		b.now = b.now.Add(4 * time.Second)
 	}
 	if got := d.compare(t, m, true); got[story.Archived] != 1 {
-		t.Errorf("the page shows %v", got)
+		t.Errorf("states on the page: got %v, want one archived record", got)
 	}
 }
 

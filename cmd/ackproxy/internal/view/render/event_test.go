@@ -17,7 +17,7 @@ func TestTailOnTerminals(t *testing.T) {
 		var out bytes.Buffer
 		w := &eventWriter{w: &out, look: term.Look{Color: color, Glyphs: term.ASCII}, columns: 80, group: true}
 		if n, err := io.WriteString(w, clitest.Trouble(t)); err != nil || n != len(clitest.Trouble(t)) {
-			t.Fatal(n, err)
+			t.Fatalf("write: got %d bytes and error %v, want all bytes", n, err)
 		}
 		if strings.Contains(out.String(), "\x1b") != color || !strings.Contains(out.String(), "INVALID_RECORD_STATE") || strings.Contains(out.String(), "30.6 s") {
 			t.Errorf("colour %v:\n%s", color, &out)
@@ -31,6 +31,6 @@ func TestEventsOfAFleetNameTheirProxy(t *testing.T) {
 	w := NewEventWriter(out, true)
 	w.Proxy = true
 	if _, err := io.WriteString(w, pod.Written()[0]); err != nil || !strings.HasSuffix(out.String(), "group g, proxy pod-1\n") {
-		t.Error(err, out)
+		t.Errorf("got error %v and output %q, want group and proxy at its end", err, out)
 	}
 }
