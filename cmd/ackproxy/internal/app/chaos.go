@@ -45,7 +45,8 @@ func (a *App) allowChaos(all *policies) (err error) {
 
 // chaosChanged logs and audits that a scenario was armed or has ended.
 func (a *App) chaosChanged(s chaos.Status) {
-	kind, left := "chaos_off", s.Left.Round(time.Second)
+	kind := "chaos_off"
+	left := s.Left.Round(time.Second)
 	if s.Armed {
 		kind = "chaos_armed"
 	}

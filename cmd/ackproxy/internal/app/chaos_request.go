@@ -119,7 +119,8 @@ func (r *ArmRequest) UseError() (warnings []string, err error) {
 			}
 			r.Name = cmp.Or(r.Name, "error "+strings.ToUpper(r.Error))
 			r.Scenario = text
-			r.Error, r.Phase = "", ""
+			r.Error = ""
+			r.Phase = ""
 			return warnings, nil
 		}
 	}

@@ -99,7 +99,8 @@ func (a *App) armChaos(w http.ResponseWriter, r *http.Request, times *atomic.Int
 		return
 	}
 	s, m := chaos.Parse([]byte(in.Scenario))
-	if in.Narrow(s, m); m.Err() != nil {
+	in.Narrow(s, m)
+	if m.Err() != nil {
 		http.Error(w, m.Err().Error(), http.StatusBadRequest)
 		return
 	}
@@ -170,7 +171,8 @@ func missingFaults(rules []chaos.Count, only string) string {
 	if only != "" && !slices.ContainsFunc(rules, func(c chaos.Count) bool { return c.Rule == only }) {
 		return "the scenario has no such rule"
 	}
-	title, reasons := "no fault was injected", ""
+	title := "no fault was injected"
+	reasons := ""
 	for _, c := range rules {
 		if c.Struck > 0 {
 			title = "not every fault was injected in full"

@@ -67,7 +67,8 @@ func (d *deadLetterReports) add(r policy.DeadLetterReport) {
 func (d *deadLetterReports) connect(logs []openLog) {
 	d.mu.Lock()
 	early := d.early
-	d.logs, d.early = logs, nil
+	d.logs = logs
+	d.early = nil
 	d.mu.Unlock()
 	for _, r := range early {
 		d.add(r)

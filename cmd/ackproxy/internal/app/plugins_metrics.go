@@ -34,7 +34,8 @@ func (c pluginCollector) Collect(ch chan<- prometheus.Metric) {
 		count := func(d *prometheus.Desc, n uint64, result ...string) {
 			ch <- prometheus.MustNewConstMetric(d, prometheus.CounterValue, float64(n), append([]string{p.Name()}, result...)...)
 		}
-		s, up := p.Stats(), 0.0
+		s := p.Stats()
+		up := 0.0
 		if p.Ready() == nil {
 			up = 1
 		}

@@ -12,7 +12,8 @@ import (
 
 // groups returns the confirmed groups, those with a limit first.
 func (a *App) groups(withHeld func(*proxystatus.Group) bool) []proxystatus.Group {
-	limited, others := []proxystatus.Group{}, []proxystatus.Group{}
+	limited := []proxystatus.Group{}
+	others := []proxystatus.Group{}
 	held := map[string]*proxystatus.Held{}
 	for _, confirmed := range a.census.Groups() {
 		g := proxystatus.Group{Name: confirmed.Name, Remote: confirmed.Remote, Limit: a.limitOn(confirmed.Name)}

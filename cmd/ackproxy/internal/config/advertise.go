@@ -30,7 +30,8 @@ func (l *Listen) MayServe(host string) bool {
 	if bound == "localhost" {
 		bound = "127.0.0.1"
 	}
-	ip, boundIP := net.ParseIP(host), net.ParseIP(bound)
+	ip := net.ParseIP(host)
+	boundIP := net.ParseIP(bound)
 	switch {
 	case everywhere(bound):
 		return ip == nil || ip.IsLoopback() || ofThisMachine(ip)

@@ -106,13 +106,15 @@ func (l *loader) checkSinks() {
 	add := func(sinks []audit.Sink, path string) {
 		for i, s := range sinks {
 			if at := fmt.Sprintf("%s[%d]", path, i); !l.failed(at) {
-				all, paths = append(all, s), append(paths, at)
+				all = append(all, s)
+				paths = append(paths, at)
 			}
 		}
 	}
 	add(l.config.Audit.Sinks, "audit.sinks")
 	if s, ok := l.addExtraSink(); ok {
-		all, paths = append(all, s), append(paths, extraSink)
+		all = append(all, s)
+		paths = append(paths, extraSink)
 	}
 	for i, p := range l.config.Policies {
 		if p.Implementation() == "audit" && !l.failed(policyPath(i, "config")) {

@@ -55,7 +55,8 @@ func (n *Network) UnmarshalText(b []byte) error {
 	if err != nil {
 		return settings.InvalidValuef("write one network or address in each entry, as in [10.0.0.0/24, 10.1.0.7]", "%q is not a network", text)
 	}
-	if p = p.Masked(); p.Addr().Is4In6() { // the proxy compares IPv4 addresses in their short form
+	p = p.Masked()
+	if p.Addr().Is4In6() { // the proxy compares IPv4 addresses in their short form
 		p = netip.PrefixFrom(p.Addr().Unmap(), p.Bits()-96)
 	}
 	*n = Network(p.String())

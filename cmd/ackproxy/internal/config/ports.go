@@ -45,11 +45,13 @@ func (p BrokerPorts) ByID() map[int32]int {
 
 // checkBrokerPorts checks the ports of the brokers that the settings name. host and port come from listen.bootstrap.
 func (l *loader) checkBrokerPorts(host, port string) {
-	c, taken := l.config, map[int]int32{}
+	c := l.config
+	taken := map[int]int32{}
 	ids := slices.AppendSeq(slices.Collect(maps.Keys(c.Upstream.Nodes)), maps.Keys(c.Listen.BrokerPorts.Nodes))
 	slices.Sort(ids)
 	for _, id := range slices.Compact(ids) {
-		own, node := c.Listen.BrokerPorts.Of(id), fmt.Sprint("upstream.nodes.", id)
+		own := c.Listen.BrokerPorts.Of(id)
+		node := fmt.Sprint("upstream.nodes.", id)
 		address := net.JoinHostPort(host, strconv.Itoa(own))
 		o, path := l.at(fmt.Sprint("listen.broker_ports.nodes.", id), "listen.broker_ports.base", node)
 		hint := "choose another base"

@@ -88,7 +88,10 @@ func (all sessions) edit(broker int32, fetch *kmsg.ShareFetchRequest) {
 func toRenewal(fetch *kmsg.ShareFetchRequest) (removed []partition) {
 	fetch.Version = max(fetch.Version, renewVersion)
 	fetch.IsRenewAck = true
-	fetch.MaxRecords, fetch.MaxBytes, fetch.MinBytes, fetch.MaxWaitMillis = 0, 0, 0, 0
+	fetch.MaxRecords = 0
+	fetch.MaxBytes = 0
+	fetch.MinBytes = 0
+	fetch.MaxWaitMillis = 0
 	for i := range fetch.Topics {
 		t := &fetch.Topics[i]
 		var kept []kmsg.ShareFetchRequestTopicPartition

@@ -55,4 +55,7 @@ func commitOf(moduleVersion string) string {
 var version, commit string
 
 // Set stores what the linker has written into package main. Call it before anything reads the version.
-func Set(linkedVersion, linkedCommit string) { version, commit = linkedVersion, linkedCommit }
+func Set(linkedVersion, linkedCommit string) {
+	version = linkedVersion
+	commit = linkedCommit
+}

@@ -56,7 +56,8 @@ func findBlock(text string, key, items *yaml.Node) (b block, found bool) {
 
 // lastLine returns the start of the last line of a rule that passes a test.
 func (b block) lastLine(i int, counts func(line string) bool) int {
-	last, end := b.dashes[i], len(b.text)
+	last := b.dashes[i]
+	end := len(b.text)
 	if i+1 < len(b.dashes) {
 		end = b.dashes[i+1]
 	}
@@ -128,9 +129,11 @@ func (b block) without(i int) string {
 	if len(b.dashes) > 1 {
 		return text
 	}
-	rest, former := text[b.afterColon:], emptyList
+	rest := text[b.afterColon:]
+	former := emptyList
 	if kept := formerLine.FindStringSubmatch(rest); kept != nil {
-		rest, former = strings.Replace(rest, kept[0], "", 1), kept[1]
+		rest = strings.Replace(rest, kept[0], "", 1)
+		former = kept[1]
 	}
 	return text[:b.afterColon] + former + rest
 }

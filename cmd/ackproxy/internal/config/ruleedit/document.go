@@ -144,7 +144,8 @@ func findList(text string, length int) (l list, found bool) {
 	if err != nil || root.Kind != yaml.MappingNode || len(root.Content) != 2 {
 		return nil, false
 	}
-	key, items := root.Content[0], root.Content[1]
+	key := root.Content[0]
+	items := root.Content[1]
 	isNull := items.Tag == "!!null"
 	if items.Kind != yaml.SequenceNode && !isNull || len(items.Content) != length {
 		return nil, false
@@ -231,12 +232,15 @@ func (d *Document) Padded(length int) []byte {
 // Diff returns the lines that only one of two documents has, with - or + before them.
 func Diff(before, after *Document) (lines []string) {
 	split := func(d *Document) []string { return strings.Split(string(files.Text(d.Bytes)), "\n") }
-	old, edited := split(before), split(after)
+	old := split(before)
+	edited := split(after)
 	for len(old) > 0 && len(edited) > 0 && old[0] == edited[0] {
-		old, edited = old[1:], edited[1:]
+		old = old[1:]
+		edited = edited[1:]
 	}
 	for len(old) > 0 && len(edited) > 0 && old[len(old)-1] == edited[len(edited)-1] {
-		old, edited = old[:len(old)-1], edited[:len(edited)-1]
+		old = old[:len(old)-1]
+		edited = edited[:len(edited)-1]
 	}
 	for _, line := range old {
 		if len(edited) > 0 && edited[0] == line {

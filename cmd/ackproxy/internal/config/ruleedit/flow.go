@@ -25,9 +25,11 @@ func findFlow(text string, items *yaml.Node) (f flow, found bool) {
 		return f, false
 	}
 	f = flow{text: text, open: at + strings.IndexByte(text[at:], '[') + 1}
-	depth, previous := 0, byte('[')
+	depth := 0
+	previous := byte('[')
 	for at = f.open; at < len(text); at++ {
-		c, start := text[at], at
+		c := text[at]
+		start := at
 		switch {
 		case isSpace(c):
 			continue

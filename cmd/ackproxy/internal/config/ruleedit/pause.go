@@ -58,7 +58,9 @@ func CheckName(name string) error {
 
 // Entry returns the rule. CheckName must have accepted the names.
 func (p *Pause) Entry() (*Entry, error) {
-	match, do, rest := fmt.Sprintf("group: %q, type: fetch", p.Group), "pause: true", ""
+	match := fmt.Sprintf("group: %q, type: fetch", p.Group)
+	do := "pause: true"
+	rest := ""
 	if p.Pod != "" {
 		match += fmt.Sprintf(", proxy: %q", p.Pod)
 	}
