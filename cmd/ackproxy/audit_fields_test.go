@@ -18,6 +18,7 @@ func TestAuditPage(t *testing.T) {
 	types := parseEventTypes(t)
 	var b strings.Builder
 	b.WriteString("| Field | Meaning |\n|---|---|\n")
+
 	for _, f := range types.fields(types["Event"]) {
 		if f.meaning != "" || len(f.members) == 0 {
 			b.WriteString(f.row(t, ""))
@@ -45,11 +46,13 @@ func (f auditField) row(t *testing.T, prefix string) string {
 	if f.meaning == "" {
 		t.Errorf("the field %s%s of an event has no comment", prefix, f.names[0])
 	}
+
 	meaning := quotedValue.ReplaceAllString(f.meaning, "`$1`")
 	var members []string
 	for _, m := range f.members {
 		members = append(members, m.names...)
 	}
+
 	if len(members) > 0 {
 		meaning += ". Fields: `" + strings.Join(members, "`, `") + "`"
 	}
@@ -73,6 +76,7 @@ func parseEventTypes(t *testing.T) eventTypes {
 			}
 		}
 	}
+
 	delete(types, "Forwarded") // in JSON it is a word or a list, and no object
 	return types
 }
@@ -98,6 +102,7 @@ func (types eventTypes) fields(of ast.Expr) []auditField {
 		}
 		return all
 	}
+
 	return nil
 }
 

@@ -66,14 +66,18 @@ func (q *queue) acknowledge(p *clitest.Instance, status kgo.AckStatus) *kgo.Clie
 	q.Helper()
 	ctx, cancel := context.WithTimeout(q.Context(), testkit.Patience)
 	defer cancel()
-	member, err := kgo.NewClient(kgo.WithContext(q.Context()), kgo.SeedBrokers(p.Address), kgo.ConsumeTopics("orders"), kgo.ShareGroup("billing"),
+
+	member, err := kgo.NewClient(kgo.WithContext(q.Context()), kgo.SeedBrokers(p.Address), kgo.ConsumeTopics("orders"),
+		kgo.ShareGroup("billing"),
 		kgo.FetchMaxWait(50*time.Millisecond))
 	q.check(err)
 	q.Cleanup(member.Close)
 	q.check(member.ProduceSync(ctx, &kgo.Record{Topic: "orders", Key: []byte("a"), Value: []byte("order")}).FirstErr())
+
 	for member.PollFetches(ctx).NumRecords() == 0 {
 		q.check(ctx.Err())
 	}
+
 	member.MarkAcks(status)
 	return member
 }
@@ -92,8 +96,11 @@ func (q *queue) expect(command string, status int, texts ...string) string {
 	cmd := clitest.Command(q.T, strings.Fields(command)...)
 	cmd.Stdout, cmd.Stderr = &out, &errs
 	cmd.Run()
+
 	all := strings.Join(strings.Fields(out.String()+errs.String()), " ")
-	if cmd.ProcessState.ExitCode() != status || slices.ContainsFunc(texts, func(text string) bool { return !strings.Contains(all, text) }) {
+	if cmd.ProcessState.ExitCode() != status || slices.ContainsFunc(texts, func(text string) bool {
+		return !strings.Contains(all, text)
+	}) {
 		q.Errorf("%s: %v, want the status %d and %q:\n%s%s", command, cmd.ProcessState, status, texts, &out, &errs)
 	}
 	return out.String()
@@ -114,13 +121,16 @@ func TestCommandsNeedOneBootstrapAddress(t *testing.T) {
 func TestSinkOutlivesBootstrapBroker(t *testing.T) {
 	q := newQueue(t)
 	audit := testkit.Broker(t, kfake.NumBrokers(3), kfake.SeedTopics(1, "audit", "audit.index"))
-	p := q.proxy("audit: {sinks: [{type: kafka, topic: audit, cluster: {bootstrap: [" + audit.ListenAddrs()[0] + "]}}]}")
+	p := q.proxy("audit: {sinks: [{type: kafka, topic: audit, cluster: {bootstrap: [" +
+		audit.ListenAddrs()[0] + "]}}]}")
 	lines := func() int64 { return audit.PartitionInfo("audit", 0).HighWatermark }
 	testkit.Eventually(t, "the first line", func() bool { return lines() > 0 })
 	q.check(audit.RemoveNode(0))
-	outage := audit.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Produce}, Err: kerr.TopicAuthorizationFailed, Count: -1}) // the sink drops its client
+
+	// the sink drops its client
+	outage := audit.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Produce}, Err: kerr.TopicAuthorizationFailed, Count: -1})
 	q.settle(p, kgo.AckAccept)
-	p.Line("message", "the audit log cannot be written")
+	p.AwaitLogLine("message", "the audit log cannot be written")
 	before := lines()
 	outage.Remove()
 	testkit.Eventually(t, "more lines", func() bool { return lines() > before })
@@ -136,8 +146,10 @@ func TestOutageIsInTheAuditLog(t *testing.T) {
 		text, _ := os.ReadFile(log)
 		return bytes.Contains(text, []byte(event.KindUnreachable))
 	})
+
 	q.stop(p)
-	q.expect("tail --since 1h --until "+time.Now().Format(time.RFC3339Nano)+" "+log, 0, "unreachable", "one broker at "+q.bootstrap)
+	q.expect("tail --since 1h --until "+time.Now().Format(time.RFC3339Nano)+" "+log, 0, "unreachable",
+		"one broker at "+q.bootstrap)
 }
 
 func TestReplicasOfOwnTopics(t *testing.T) {
@@ -157,14 +169,19 @@ func TestReplicasOfOwnTopics(t *testing.T) {
 				}
 				return nil, nil, false
 			})
+
 			config := "audit: {extra_sink: '{type: kafka, topic: audit, create: " + c.audit + "}'}\n" +
 				"policies: [{name: dlq, builtin: dlq, config: {create: " + c.dlq + "}}]\n"
 			p := q.proxy(config)
 			q.settle(p, kgo.AckReject)
-			testkit.Eventually(t, "the topics", func() bool { return q.TopicInfo("audit.index") != nil && q.TopicInfo("dlq.orders") != nil })
+			testkit.Eventually(t, "the topics", func() bool {
+				return q.TopicInfo("audit.index") != nil && q.TopicInfo("dlq.orders") != nil
+			})
+
 			if c.want == 1 {
 				file := clitest.ConfigFile(t, config+"upstream: {bootstrap: ["+q.bootstrap+"]}")
-				q.expect("validate --online -c "+file, 0, "audit: with only one replica", "dlq.orders: with only one replica")
+				q.expect("validate --online -c "+file, 0, "audit: with only one replica",
+					"dlq.orders: with only one replica")
 			}
 		})
 	}
@@ -176,22 +193,32 @@ func TestReadersWithoutALeader(t *testing.T) {
 	q.settle(p, kgo.AckAccept)
 	q.settle(p, kgo.AckReject)
 	q.stop(p)
+
 	// An empty partition fails, so nothing but that failure speaks against an all-clear.
 	unread := map[string]string{}
 	for _, topic := range []string{"audit", "dlq.orders"} {
 		all := q.PartitionInfos(topic)
 		empty := all[slices.IndexFunc(all, func(p *kfake.PartitionInfo) bool { return p.HighWatermark == 0 })].Partition
-		q.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.ListOffsets, kmsg.Fetch}, Topic: topic, Partitions: []int32{empty}, Err: kerr.LeaderNotAvailable, Count: -1})
+		q.Fault(kfake.Fault{
+			Keys:       []kmsg.Key{kmsg.ListOffsets, kmsg.Fetch},
+			Topic:      topic,
+			Partitions: []int32{empty},
+			Err:        kerr.LeaderNotAvailable,
+			Count:      -1,
+		})
 		unread[topic] = fmt.Sprintf("partition %d of %s cannot be read (no leader)", empty, topic)
 	}
+
 	from := " --from kafka://" + q.bootstrap + "/audit"
 	var commands sync.WaitGroup
 	defer commands.Wait()
+
 	commands.Go(func() { q.expect("explain orders/0/0"+from, 0, unread["audit"], "accepted") })
 	commands.Go(func() { q.expect("audit verify"+from, 1, unread["audit"]) })
 	commands.Go(func() { q.expect("audit export"+from, 1, unread["audit"], "share.ack") })
 	commands.Go(func() { q.expect("tail --since 1h --until 1ms"+from, 1, unread["audit"], "orders") })
 	commands.Go(func() { q.expect("dlq inspect"+from, 1, unread["dlq.orders"], "billing") })
+
 	if report := q.expect("report -o json"+from, 0, unread["audit"], "1 accepted"); strings.Contains(report, `"ok"`) {
 		t.Errorf("an answer is ok:\n%s", report)
 	}
@@ -202,13 +229,15 @@ func TestKillWhileALetterAwaitsConfirmation(t *testing.T) {
 	letters := testkit.Broker(t, kfake.SeedTopics(1, "dlq.orders"))
 	log := filepath.Join(t.TempDir(), "audit.jsonl")
 	config := "audit: {sinks: [{type: file, path: " + log + "}]}\n" +
-		"policies: [{name: dlq, builtin: dlq, timeout: 30s, config: {budget: 10s, cluster: {bootstrap: [" + letters.ListenAddrs()[0] + "]}}}]"
+		"policies: [{name: dlq, builtin: dlq, timeout: 30s, config: {budget: 10s, cluster: {bootstrap: [" +
+		letters.ListenAddrs()[0] + "]}}}]"
 	p := q.proxy(config)
 	q.settle(p, kgo.AckReject)
 	letters.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) {
 		p.Cmd.Process.Kill()
 		return nil, nil, false
 	})
+
 	q.acknowledge(p, kgo.AckReject)
 	p.Wait()
 	q.stop(q.proxy(config))
@@ -223,6 +252,7 @@ func TestKillWhileALetterAwaitsConfirmation(t *testing.T) {
 			got = append(got, fmt.Sprintln(r.Type, r.First, e.Verdict.State, strings.Contains(e.Note, "killed")))
 		}
 	}
+
 	if want := []string{"reject 0 accepted false\n", "reject 1 not_sent true\n"}; !slices.Equal(got, want) {
 		t.Errorf("the log has %q, want %q", got, want)
 	}
@@ -231,10 +261,17 @@ func TestKillWhileALetterAwaitsConfirmation(t *testing.T) {
 // The steps of "Bypass or remove ackproxy" in docs/restarts.md.
 func TestGaugesAfterClientsHaveLeft(t *testing.T) {
 	q := newQueue(t, kfake.SeedTopics(1, "dlq.orders"))
-	outage := q.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Produce}, Topic: "dlq.orders", Err: kerr.TopicAuthorizationFailed, Count: -1})
+	outage := q.Fault(kfake.Fault{
+		Keys:  []kmsg.Key{kmsg.Produce},
+		Topic: "dlq.orders",
+		Err:   kerr.TopicAuthorizationFailed,
+		Count: -1,
+	})
+
 	p := q.proxy("audit: {sinks: [{type: kafka, topic: audit}]}\npolicies: [{name: dlq, builtin: dlq}]")
 	q.settle(p, kgo.AckReject)
 	zero := regexp.MustCompile(`(?m)^ackproxy_(connections|dlq_spool_bytes|audit_backlog_bytes)\{.*\} 0$`)
+
 	canStop := func() bool {
 		_, metrics := p.Get("/metrics")
 		return len(zero.FindAllString(metrics, -1)) == 4
@@ -242,6 +279,7 @@ func TestGaugesAfterClientsHaveLeft(t *testing.T) {
 	if canStop() {
 		t.Error("all gauges are 0, although a dead letter waits")
 	}
+
 	outage.Remove()
 	testkit.Eventually(t, "all gauges to be 0", canStop)
 }

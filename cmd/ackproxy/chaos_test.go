@@ -50,24 +50,29 @@ func TestChaosTest(t *testing.T) {
 			if c.how != "" {
 				args = append(args, c.how)
 			}
+
 			out, err := clitest.Command(t, args...).Output()
 			var r consumertest.Result
 			if bad := json.Unmarshal(out, &r); bad != nil {
 				t.Fatalf("decoding the result: %v (command error %v): %s", bad, err, out)
 			}
+
 			for _, check := range r.Checks {
 				if check.OK == (check.What == c.failed) {
 					t.Errorf("got check %+v, want only %q to fail", check, c.failed)
 				}
 			}
+
 			if r.OK != (c.failed == "") || r.OK != (err == nil) {
 				t.Errorf("%v, %s", err, out)
 			}
 			if c.failed == "" {
 				return
 			}
+
 			args[4] = "text"
-			if out, _ := clitest.Command(t, args...).Output(); !strings.Contains(string(out), "FAILED  "+c.failed) || !strings.Contains(string(out), c.story) {
+			if out, _ := clitest.Command(t, args...).Output(); !strings.Contains(string(out), "FAILED  "+c.failed) ||
+				!strings.Contains(string(out), c.story) {
 				t.Errorf("the account is\n%s", out)
 			}
 		})
@@ -78,7 +83,8 @@ func TestChaosTest(t *testing.T) {
 func TestChaosTestStatesDuplicates(t *testing.T) {
 	t.Parallel()
 	consumer := exampleConsumer(t)
-	scenario := clitest.ConfigFile(t, "rules: [{name: a, match: {type: accept}, when: {times: 1}, do: {error: INVALID_RECORD_STATE}}]\ntraffic: {lock: 1s}")
+	scenario := clitest.ConfigFile(t,
+		"rules: [{name: a, match: {type: accept}, when: {times: 1}, do: {error: INVALID_RECORD_STATE}}]\ntraffic: {lock: 1s}")
 	for flag, want := range map[string]string{
 		"--strict":        `(?s)no record is lost: 0 lost of 200, by standard output\n.*note    [1-9]\d* processed again`,
 		"--no-duplicates": `FAILED  at most 0 duplicates: [1-9]\d* processed again`,
@@ -97,7 +103,8 @@ func TestChaosMistakes(t *testing.T) {
 		t.Fatal(err)
 	}
 	r := clitest.InProcess(t, "chaos", "test", file, "--", "true")
-	if want := file + ":3:17: rules[0].do.error: a rule cannot fake success"; r.Status != 2 || !strings.HasPrefix(r.Err, want) {
+	if want := file + ":3:17: rules[0].do.error: a rule cannot fake success"; r.Status != 2 ||
+		!strings.HasPrefix(r.Err, want) {
 		t.Errorf("got status %d and %q, want 2 and the prefix %q", r.Status, r.Err, want)
 	}
 }
@@ -114,8 +121,8 @@ func TestScenarioOfFallbackParser(t *testing.T) {
 	}
 }
 
-// TestWithoutChaos checks that the build tag nochaos removes fault injection, and that the rest compiles. "make vet" checks
-// the rest and its tests.
+// TestWithoutChaos checks that the build tag nochaos removes fault injection, and that the rest compiles. "make vet"
+// checks the rest and its tests.
 func TestWithoutChaos(t *testing.T) {
 	t.Parallel()
 	deps := func(args ...string) bool {
@@ -125,6 +132,7 @@ func TestWithoutChaos(t *testing.T) {
 		}
 		return strings.Contains(string(out), "ackproxy/policy/chaos\n")
 	}
+
 	if !deps(".") || deps("-tags", "nochaos", ".") {
 		t.Error("want policy/chaos in the default build, and not in the nochaos build")
 	}
@@ -137,7 +145,8 @@ func TestWithoutChaos(t *testing.T) {
 func otherErrorsTable() string {
 	text := "\n| Other API | In both phases | Only `request` | Only `response` |\n|---|---|---|---|\n"
 	codes := chaos.Codes()
-	for _, api := range []chaos.API{chaos.Produce, chaos.Metadata, chaos.FindCoordinator, chaos.InitProducerID, chaos.EndTxn} {
+	for _, api := range []chaos.API{chaos.Produce, chaos.Metadata, chaos.FindCoordinator, chaos.InitProducerID,
+		chaos.EndTxn} {
 		var cells [3][]string
 		for _, c := range codes {
 			column := 1 + c.Phase
@@ -148,8 +157,11 @@ func otherErrorsTable() string {
 				cells[column] = append(cells[column], name)
 			}
 		}
-		text += fmt.Sprintf("| %s | %s | %s | %s |\n", api, strings.Join(cells[0], ", "), strings.Join(cells[1], ", "), strings.Join(cells[2], ", "))
+
+		text += fmt.Sprintf("| %s | %s | %s | %s |\n",
+			api, strings.Join(cells[0], ", "), strings.Join(cells[1], ", "), strings.Join(cells[2], ", "))
 	}
+
 	return text
 }
 
@@ -160,6 +172,7 @@ func TestChaosPage(t *testing.T) {
 	b.WriteString(settingsTable(t, chaos.Scenario{}) + "\n## Errors\n\n" +
 		"The table shows the phases in which you can use each error. `top_level_error` fails a whole request.\n\n" +
 		"| Error | `error` | `top_level_error` | `top_level_error` of a heartbeat |\n|---|---|---|---|\n")
+
 	places := map[bool]map[string][]string{false: {}, true: {}}
 	beats := map[string]string{}
 	var names []string
@@ -170,6 +183,7 @@ func TestChaosPage(t *testing.T) {
 		if !slices.Contains(names, c.Name) {
 			names = append(names, c.Name)
 		}
+
 		at, place := places[c.Whole], c.Phase.String()
 		if c.API == chaos.ShareGroupHeartbeat {
 			beats[c.Name] = place
@@ -182,8 +196,10 @@ func TestChaosPage(t *testing.T) {
 			at[c.Name] = append(at[c.Name], place)
 		}
 	}
+
 	for _, n := range names {
-		fmt.Fprintf(&b, "| `%s` | %s | %s | %s |\n", n, strings.Join(places[false][n], ", "), strings.Join(places[true][n], ", "), beats[n])
+		fmt.Fprintf(&b, "| `%s` | %s | %s | %s |\n",
+			n, strings.Join(places[false][n], ", "), strings.Join(places[true][n], ", "), beats[n])
 	}
 	compareBlock(t, "../../docs/reference/chaos.md", b.String()+otherErrorsTable())
 }

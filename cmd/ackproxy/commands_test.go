@@ -27,6 +27,7 @@ func TestCommandsPage(t *testing.T) {
 	t.Parallel()
 	var b strings.Builder
 	b.WriteString(commandsIntro)
+
 	root := newRootCmd()
 	var commands []*cobra.Command
 	for _, g := range root.Groups() {
@@ -53,6 +54,7 @@ func TestCommandsPage(t *testing.T) {
 			}
 		}
 	}
+
 	b.WriteString("\n## Common flags\n\nEach command lists the common flags that it accepts.\n" + flagTable(common))
 	for _, c := range commands {
 		writeCommand(t, &b, c, common)
@@ -70,6 +72,7 @@ func writeCommand(t *testing.T, b *strings.Builder, c *cobra.Command, common []f
 	if c.Name() != "version" && c.Name() != "help" && !strings.Contains(c.Long, "\nExit codes:\n") {
 		t.Errorf("%s: the help names no exit codes", c.CommandPath())
 	}
+
 	fmt.Fprintf(b, " Usage: `%s`\n", c.UseLine())
 	var own []flagRow
 	var names []string
@@ -80,6 +83,7 @@ func writeCommand(t *testing.T, b *strings.Builder, c *cobra.Command, common []f
 			own = append(own, row)
 		}
 	}
+
 	if len(names) > 0 {
 		fmt.Fprintf(b, "\n[Common flags](#common-flags): %s\n", strings.Join(names, ", "))
 	}
@@ -106,15 +110,18 @@ func flagRows(c *cobra.Command) []flagRow {
 		if f.Name == "help" {
 			return
 		}
+
 		value, usage := pflag.UnquoteUsage(f)
 		name := strings.TrimSpace("--" + f.Name + " " + value)
 		if f.Shorthand != "" {
 			name = "-" + f.Shorthand + ", " + name
 		}
+
 		unset := slices.Contains([]string{"", "0", "0s", "false", "[]"}, f.DefValue)
 		if !unset && !strings.Contains(usage, " (default ") {
 			usage += " (default " + f.DefValue + ")"
 		}
+
 		cell := strings.NewReplacer("|", `\|`, "*", `\*`)
 		text := fmt.Sprintf("| `%s` | %s |\n", strings.ReplaceAll(name, "|", `\|`), cell.Replace(usage))
 		rows = append(rows, flagRow{f.Name, text})

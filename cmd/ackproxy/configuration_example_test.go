@@ -42,7 +42,8 @@ var exampleLists = map[string]string{
   # - {type: kafka, topic: ackproxy.audit}`,
 }
 
-// followMemoryLimit has the settings that stand in comments, because they follow a memory limit only if they are not set.
+// followMemoryLimit has the settings that stand in comments, because they follow a memory limit only if they are not
+// set.
 var followMemoryLimit = []string{"protocol.max_buffered", "protocol.keep_records"}
 
 // optionalSections has examples of the sections that stand in comments, because even an empty one has an effect.
@@ -61,23 +62,28 @@ func TestExamplePage(t *testing.T) {
 	t.Parallel()
 	var b strings.Builder
 	b.WriteString(exampleIntro)
+
 	var previous []string
 	for _, k := range settings.Keys(config.Config{}) {
 		if strings.Contains(k.Name, "[]") || isInOptionalSection(k) {
 			continue
 		}
+
 		path := strings.Split(k.Name, ".")
 		depth := len(path) - 1
 		open := 0
 		for open < min(depth, len(previous)) && path[open] == previous[open] {
 			open++
 		}
+
 		if open == 0 {
 			b.WriteString("\n")
 		}
+
 		for ; open < depth; open++ {
 			fmt.Fprintf(&b, "%s%s:\n", strings.Repeat("  ", open), path[open])
 		}
+
 		previous = path
 
 		indent := strings.Repeat("  ", depth)
@@ -87,6 +93,7 @@ func TestExamplePage(t *testing.T) {
 		}
 		fmt.Fprintf(&b, "%s%s:%s\n", indent, path[depth], exampleValue(k))
 	}
+
 	compareDocument(t, "../../config.example.yaml", b.String())
 }
 

@@ -23,10 +23,12 @@ const configurationIntro = `# Configuration
 
 Every setting, with its default. This page is generated from the source: run ` + "`make docs`" + ` to update it.
 
-[config.example.yaml](../../config.example.yaml) is a file with the defaults of the first table. ` + "`ackproxy validate -c FILE`" + ` checks your file.
+[config.example.yaml](../../config.example.yaml) is a file with the defaults of the first table. ` +
+	"`ackproxy validate -c FILE`" + ` checks your file.
 
 - In a key, ` + "`[]`" + ` stands for each entry of a list, and ` + "`NAME`" + ` for a name that you choose.
-- Durations have the units ms, s, m, h and d, as in ` + "`1m30s`" + `. Sizes are numbers of bytes, or have the units KiB, MiB and GiB.
+- Durations have the units ms, s, m, h and d, as in ` + "`1m30s`" +
+	`. Sizes are numbers of bytes, or have the units KiB, MiB and GiB.
 - Most settings can also be environment variables: ` + "`listen.bootstrap` is `ACKPROXY_LISTEN_BOOTSTRAP`" + `.
   ` + "`ackproxy help environment`" + ` lists them all.
 `
@@ -39,10 +41,13 @@ type sharedSection struct {
 }
 
 var sharedSections = []sharedSection{
-	{"An audit sink", "Each entry of `sinks` in the policy `audit` has the same keys.", audit.Sink{}, []string{"audit.sinks[]", "sinks[]"}},
-	{"A cluster", "These keys say how ackproxy itself connects and authenticates. They are the same below `cluster` of a Kafka sink, and below\n" +
-		"`cluster`, `source` and `clusters.NAME` of the policy `dlq`. A `--source` file has the same keys without the prefix `cluster.`.\n" +
-		"`kafka_client` has the same `tls` and `sasl` keys, and supplies [their defaults](credentials.md).", kafkaclient.Cluster{},
+	{"An audit sink", "Each entry of `sinks` in the policy `audit` has the same keys.", audit.Sink{},
+		[]string{"audit.sinks[]", "sinks[]"}},
+	{"A cluster",
+		"These keys say how ackproxy itself connects and authenticates. They are the same below `cluster` of a Kafka sink, and below\n" +
+			"`cluster`, `source` and `clusters.NAME` of the policy `dlq`. A `--source` file has the same keys without the prefix `cluster.`.\n" +
+			"`kafka_client` has the same `tls` and `sasl` keys, and supplies [their defaults](credentials.md).",
+		kafkaclient.Cluster{},
 		[]string{"cluster", "clusters.NAME", "source"}},
 }
 
@@ -51,6 +56,7 @@ func TestConfigurationPage(t *testing.T) {
 	t.Parallel()
 	var b strings.Builder
 	b.WriteString(configurationIntro)
+
 	for _, s := range []struct {
 		title string
 		of    any
@@ -63,6 +69,7 @@ func TestConfigurationPage(t *testing.T) {
 	} {
 		fmt.Fprintf(&b, "\n## %s\n\n%s", s.title, settingsTable(t, s.of))
 	}
+
 	for _, s := range sharedSections {
 		keys := withoutSharedSections(t, settings.Keys(s.of))
 		for i := range keys {
@@ -70,6 +77,7 @@ func TestConfigurationPage(t *testing.T) {
 		}
 		fmt.Fprintf(&b, "\n## %s\n\n%s\n\n%s", s.title, s.intro, keysTable(t, keys))
 	}
+
 	if n := strings.Count(b.String(), "sasl.mechanism`"); n != 1 {
 		t.Errorf("the page has the keys of a cluster %d times: add the new place to sharedSections", n)
 	}
@@ -86,15 +94,19 @@ func withoutSharedSections(t *testing.T, keys []settings.Key) []settings.Key {
 			if first < 0 {
 				continue
 			}
+
 			for i, want := range own {
 				if got := keys[first+i]; got.Name != place+"."+want.Name || got.Default != want.Default {
 					t.Fatalf("%s is not the key %s of %q", got.Name, want.Name, section.title)
 				}
 			}
-			keys[first-1].Help += fmt.Sprintf(". For the keys below it, see [%s](#%s)", strings.ToLower(section.title), anchor(section.title))
+
+			keys[first-1].Help += fmt.Sprintf(". For the keys below it, see [%s](#%s)",
+				strings.ToLower(section.title), anchor(section.title))
 			keys = slices.Delete(keys, first, first+len(own))
 		}
 	}
+
 	return keys
 }
 
@@ -109,6 +121,7 @@ func keysTable(t *testing.T, keys []settings.Key) string {
 	t.Helper()
 	var b strings.Builder
 	b.WriteString("| Key | Default | Values | Meaning |\n|---|---|---|---|\n")
+
 	for _, k := range keys {
 		if k.Help == "" {
 			t.Errorf("%s has no help", k.Name)
@@ -122,6 +135,7 @@ func keysTable(t *testing.T, keys []settings.Key) string {
 		}
 		fmt.Fprintf(&b, "| `%s` | %s | %s | %s |\n", k.Name, standard, k.Values, k.Help)
 	}
+
 	return b.String()
 }
 
@@ -133,6 +147,7 @@ func compareDocument(t *testing.T, page, want string) {
 			t.Fatal(err)
 		}
 	}
+
 	text, err := os.ReadFile(page)
 	if err != nil {
 		t.Fatal(err)
@@ -150,6 +165,7 @@ func compareBlock(t *testing.T, page, want string) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	before, rest, found := strings.Cut(string(text), begin)
 	_, after, ended := strings.Cut(rest, end)
 	if !found || !ended {

@@ -23,6 +23,7 @@ func TestDamagedPart(t *testing.T) {
 	g := gzip.NewWriter(&gz)
 	g.Write(text)
 	g.Close()
+
 	z, _ := zstd.NewWriter(nil)
 	write := func(name string, data []byte) string {
 		path := filepath.Join(t.TempDir(), name)
@@ -31,25 +32,37 @@ func TestDamagedPart(t *testing.T) {
 		}
 		return path
 	}
-	good := write("good.jsonl", []byte(clitest.Trouble(t)))
+
+	good := write("good.jsonl", []byte(clitest.TroubleLog(t)))
 	for name, whole := range map[string][]byte{"part.gz": gz.Bytes(), "part.zst": z.EncodeAll(text, nil)} {
 		flip := func(at int) []byte {
 			data := bytes.Clone(whole)
 			data[at] ^= 0x55
 			return data
 		}
-		for how, data := range map[string][]byte{"start": flip(0), "middle": flip(12), "end": flip(len(whole) - 1), "cut": whole[:len(whole)-3]} {
+
+		for how, data := range map[string][]byte{
+			"start":  flip(0),
+			"middle": flip(12),
+			"end":    flip(len(whole) - 1),
+			"cut":    whole[:len(whole)-3],
+		} {
 			part := write(name, data)
 			for command, want := range map[string]string{
-				"report": "orders", "explain orders.v1/4/1048 --group orders": "Delivered 3 times", "audit verify": "failed",
+				"report": "orders",
+				"explain orders.v1/4/1048 --group orders": "Delivered 3 times",
+				"audit verify": "failed",
 			} {
 				var out, errs bytes.Buffer
-				cli.Execute(newRootCmd(), append(strings.Fields(command), part, good), strings.NewReader(""), &out, &errs)
+				cli.Execute(newRootCmd(), append(strings.Fields(command), part, good),
+					strings.NewReader(""), &out, &errs)
 				if !strings.Contains(out.String(), want) || !strings.Contains(out.String(), name) {
 					t.Fatalf("%s with %s, %s:\n%s%s", command, name, how, &out, &errs)
 				}
 			}
-			if status := cli.Execute(newRootCmd(), []string{"audit", "export", part, good}, nil, io.Discard, io.Discard); status != 1 {
+
+			if status := cli.Execute(newRootCmd(), []string{"audit", "export", part, good}, nil, io.Discard,
+				io.Discard); status != 1 {
 				t.Errorf("export with %s, %s: got status %d, want 1", name, how, status)
 			}
 		}

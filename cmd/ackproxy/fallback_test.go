@@ -15,17 +15,20 @@ import (
 func TestFallbackWarning(t *testing.T) {
 	broker := clitest.Cluster(t, kfake.SeedTopics(1, "orders", "dlq.orders"))
 	dir := t.TempDir()
-	files := strings.NewReplacer("CONFIG", filepath.Join(dir, "config.yaml"), "SOURCE", filepath.Join(dir, "source.yaml"), "BROKER", broker,
+	files := strings.NewReplacer("CONFIG", filepath.Join(dir, "config.yaml"), "SOURCE",
+		filepath.Join(dir, "source.yaml"), "BROKER", broker,
 		"LOG", filepath.Join(dir, "audit.jsonl"))
+
 	for name, text := range map[string]string{
 		"CONFIG": "upstream: {bootstrap: [BROKER]}\naudit: {instance: pod:}\nstate: {dir: ''}\n",
 		"SOURCE": "# the cluster\nbootstrap:\n[BROKER]\n",
-		"LOG":    clitest.Trouble(t),
+		"LOG":    clitest.TroubleLog(t),
 	} {
 		if err := os.WriteFile(files.Replace(name), []byte(files.Replace(text)), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	for command, place := range map[string]string{
 		"validate -c CONFIG":                            "CONFIG:2:",
 		"plugins list -c CONFIG":                        "CONFIG:2:",
@@ -34,7 +37,8 @@ func TestFallbackWarning(t *testing.T) {
 		"dlq inspect --upstream BROKER --source SOURCE": "SOURCE:",
 	} {
 		r := clitest.InProcess(t, strings.Fields(files.Replace(command))...)
-		if r.Status == 2 || strings.Count(r.Err, "fallback parser") != 1 || !strings.Contains(r.Err, "warning: "+files.Replace(place)) {
+		if r.Status == 2 || strings.Count(r.Err, "fallback parser") != 1 ||
+			!strings.Contains(r.Err, "warning: "+files.Replace(place)) {
 			t.Errorf("%s: status %d\n%s", command, r.Status, r.Err)
 		}
 	}

@@ -11,8 +11,14 @@ func TestEachFirstSetupHasARulesFile(t *testing.T) {
 	t.Parallel()
 	firstRun := regexp.MustCompile(`(?ms)\A.*?^(ackproxy run |helm upgrade |docker run ).*?^` + "```")
 	for page, want := range map[string]string{
-		"README.md": "--rules", "docs/sidecar.md": "--rules", "docs/gateway.md": "--rules", "docs/fleet.md": "--rules",
-		"docs/dead-letters.md": "--rules", "docs/tls.md": "--rules", "docs/policies.md": "--rules", "docs/kubernetes.md": "ackproxy.io/rules",
+		"README.md":            "--rules",
+		"docs/sidecar.md":      "--rules",
+		"docs/gateway.md":      "--rules",
+		"docs/fleet.md":        "--rules",
+		"docs/dead-letters.md": "--rules",
+		"docs/tls.md":          "--rules",
+		"docs/policies.md":     "--rules",
+		"docs/kubernetes.md":   "ackproxy.io/rules",
 	} {
 		setup := firstRun.FindString(readFromRoot(t, page))
 		usesInit := strings.Contains(setup, "\nackproxy init ") && strings.Contains(setup, "run -c ackproxy.yaml")

@@ -58,7 +58,8 @@ var commandGuesses = []struct{ parent, words, command string }{
 	{"plugins", "status", "status"},
 }
 
-// addGuessHints makes unknown commands and flags point to the right ones. A guess is never run, because it may be wrong.
+// addGuessHints makes unknown commands and flags point to the right ones. A guess is never run, because it may be
+// wrong.
 func addGuessHints(root *cobra.Command) {
 	root.SetFlagErrorFunc(explainFlagError)
 	for _, cmd := range append(slices.Clone(root.Commands()), root) {
@@ -74,7 +75,7 @@ func addGuessHints(root *cobra.Command) {
 
 func rejectConfigAsArgument(cmd *cobra.Command, args []string) error {
 	if err := cobra.NoArgs(cmd, args); err != nil {
-		return cli.Misused("%w (for a configuration file, write -c FILE)", err)
+		return cli.UsageErrorf("%w (for a configuration file, write -c FILE)", err)
 	}
 	return nil
 }
@@ -85,14 +86,16 @@ func rejectUnknownCommand(cmd *cobra.Command, args []string) error {
 		return nil
 	}
 	if command := intendedCommand(cmd, args[0]); command != "" {
-		return cli.Misused("%w (did you mean %q?)", err, command)
+		return cli.UsageErrorf("%w (did you mean %q?)", err, command)
 	}
 	if args[0] == "stop" && !cmd.HasParent() {
-		return cli.Misused(`%w (SIGTERM stops a proxy gracefully, and "ackproxy pause" pauses a share group)`, err)
+		return cli.UsageErrorf(`%w (SIGTERM stops a proxy gracefully, and "ackproxy pause" pauses a share group)`, err)
 	}
 	if args[0] == "reload" {
-		return cli.Misused("%w (a proxy reloads its rules file and certificates automatically; other settings need a restart)", err)
+		return cli.UsageErrorf(
+			"%w (a proxy reloads its rules file and certificates automatically; other settings need a restart)", err)
 	}
+
 	return err
 }
 
@@ -117,7 +120,7 @@ func explainFlagError(cmd *cobra.Command, err error) error {
 		return err
 	}
 	if hint := flagHint(cmd, unknown.GetSpecifiedName()); hint != "" {
-		return cli.Misused("%w (%s)", err, hint)
+		return cli.UsageErrorf("%w (%s)", err, hint)
 	}
 	return err
 }
@@ -132,10 +135,12 @@ func flagHint(cmd *cobra.Command, name string) string {
 		return "write --filter group=NAME"
 	case (name == "c" || name == "config") && has("admin"):
 		return "this command talks to a running proxy: give its admin.listen address with --admin"
-	case slices.Contains([]string{"bootstrap", "bootstrap-servers", "broker", "brokers", "broker-list"}, name) && has("bootstrap-server"):
+	case slices.Contains([]string{"bootstrap", "bootstrap-servers", "broker", "brokers", "broker-list"}, name) &&
+		has("bootstrap-server"):
 		return "write --bootstrap-server"
 	case name == "json" && has("output"):
 		return "write -o json"
 	}
+
 	return ""
 }

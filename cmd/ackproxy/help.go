@@ -25,6 +25,7 @@ func setUpHelp(root *cobra.Command) {
 		Long:    connectingHelp,
 		Example: "  ackproxy help connecting",
 	})
+
 	root.SetHelpCommandGroupID("other")
 	root.InitDefaultHelpCmd()
 	for _, c := range root.Commands() {

@@ -24,6 +24,7 @@ func TestHelpHasPlainFlags(t *testing.T) {
 			visit(child)
 		}
 	}
+
 	visit(newRootCmd())
 	if r := clitest.InProcess(t, "validate", "--online=false"); r.Status != 0 {
 		t.Errorf("got %+v, want a flag to accept =false", r)
@@ -54,6 +55,7 @@ func TestGuessesGetAPointer(t *testing.T) {
 			t.Errorf("%s: got %+v, want exit code 2 and %s", args, r, want)
 		}
 	}
+
 	for _, guess := range commandGuesses {
 		cmd, rest, err := newRootCmd().Find(strings.Fields(guess.command))
 		if err != nil || cmd.HasSubCommands() && len(rest) > 0 || cmd.ParseFlags(rest) != nil {

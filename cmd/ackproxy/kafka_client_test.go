@@ -35,9 +35,13 @@ func TestValidateKafkaClient(t *testing.T) {
 		status int
 		want   string // "": no warning
 	}{
-		"another upstream":        {section + "upstream: {bootstrap: b:1}", nil, 2, ":1:1: bootstrap.servers: shares no address"},
-		"a confirmed upstream":    {section + "upstream: {bootstrap: b:1}", []string{"--bootstrap-server", "b:1"}, 0, ""},
-		"a missing trust store":   {"", []string{"--command-config", clitest.ConfigFile(t, text+"ssl.ca.location=none.pem")}, 2, ":6:1: ssl.ca.location: the file cannot be read"},
+		"another upstream": {section + "upstream: {bootstrap: b:1}", nil, 2,
+			":1:1: bootstrap.servers: shares no address"},
+		"a confirmed upstream": {section + "upstream: {bootstrap: b:1}",
+			[]string{"--bootstrap-server", "b:1"}, 0, ""},
+		"a missing trust store": {"", []string{"--command-config",
+			clitest.ConfigFile(t, text+"ssl.ca.location=none.pem")}, 2,
+			":6:1: ssl.ca.location: the file cannot be read"},
 		"properties as YAML":      {text, nil, 2, "--command-config"},
 		"no access to the source": {elsewhere, nil, 0, "delivery limits are assumed"},
 		"kafka_client as source":  {section + elsewhere, nil, 0, ""},
@@ -45,7 +49,8 @@ func TestValidateKafkaClient(t *testing.T) {
 	} {
 		r := clitest.InProcess(t, append([]string{"validate", "-c", clitest.ConfigFile(t, c.config)}, c.flags...)...)
 		out := r.Out + r.Err
-		if r.Status != c.status || !strings.Contains(out, c.want) || c.want == "" && r.Err != "" || strings.Contains(out, "SECRET") {
+		if r.Status != c.status || !strings.Contains(out, c.want) || c.want == "" && r.Err != "" ||
+			strings.Contains(out, "SECRET") {
 			t.Errorf("%s: status %d, want %d, %q and no secret:\n%s", name, r.Status, c.status, c.want, out)
 		}
 	}

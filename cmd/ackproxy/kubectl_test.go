@@ -45,12 +45,20 @@ func TestKubectlPlugin(t *testing.T) {
 		output, call string
 	}{
 		{args: "", output: "kubectl ackproxy COMMAND"},
-		{args: "--context prod report -nshop", call: "--context=prod --namespace=ackproxy exec deployment/ackproxy-live"},
+		{
+			args: "--context prod report -nshop",
+			call: "--context=prod --namespace=ackproxy exec deployment/ackproxy-live",
+		},
 		{args: "tail -n 5 --group --context", call: "tail -n 5 --group --context --from kafka:audit"},
 		{args: "explain -- -a/0/1", call: "explain --from kafka:audit -- -a/0/1"},
 		{args: "explain orders --key a", call: "exec pod/ackproxy-operator-"},
 		{args: "report --context prod -", output: "kubectl ackproxy --context prod "},
-		{args: "dlq redrive --records list --reread orders", status: 3, output: "the list", call: "delete pod ackproxy-operator-"},
+		{
+			args:   "dlq redrive --records list --reread orders",
+			status: 3,
+			output: "the list",
+			call:   "delete pod ackproxy-operator-",
+		},
 		{args: "dlq show --topic dlq.orders", status: 130, call: "delete pod ackproxy-operator-"},
 		{args: "pause billing --context prod", status: 1, call: "--namespace=shop --context=prod get configmap rules"},
 		{args: "pause unknown", status: 2, output: "kubectl ackproxy pause unknown --configmap post/rules"},
@@ -59,7 +67,10 @@ func TestKubectlPlugin(t *testing.T) {
 		{args: "dlq inspect --bootstrap-server other:1", status: 2, output: "from the chart"},
 		{args: "report --namespace=", status: 2, output: "needs a value"},
 		{args: "status --check", status: 2, output: "no sidecar"},
-		{args: "dlq show -h --context prod", output: "\n  kubectl ackproxy --context prod dlq show --topic dlq.orders "},
+		{
+			args:   "dlq show -h --context prod",
+			output: "\n  kubectl ackproxy --context prod dlq show --topic dlq.orders ",
+		},
 		{args: "help audit verify", output: "Examples:\n  kubectl ackproxy audit verify\n\n"},
 		{args: "reprot", status: 2, output: `"kubectl ackproxy report"`},
 		{args: "status --chart-namespace empty", status: 125, output: "live.enabled"},
@@ -70,6 +81,7 @@ func TestKubectlPlugin(t *testing.T) {
 			dir := t.TempDir()
 			testkit.WriteProgram(t, filepath.Join(dir, "kubectl"), []byte(fakeKubectl))
 			mustSucceed(t, os.WriteFile(filepath.Join(dir, "list"), []byte("the list"), 0o600))
+
 			for _, name := range []string{"ackproxy", "kubectl-ackproxy"} {
 				mustSucceed(t, os.Symlink(program, filepath.Join(dir, name)))
 			}
@@ -78,6 +90,7 @@ func TestKubectlPlugin(t *testing.T) {
 			cmd.Dir = dir
 			cmd.Env = append(os.Environ(), "PATH="+dir+":/usr/bin:/bin")
 			cmd.Stdin = strings.NewReader(readFromRoot(t, "cmd/ackproxy/testdata/trouble.jsonl"))
+
 			out, err := cmd.CombinedOutput()
 			if cmd.ProcessState.ExitCode() != c.status || !strings.Contains(string(out), c.output) {
 				t.Errorf("got %v and\n%s\nwant the exit code %d and %q", err, out, c.status, c.output)

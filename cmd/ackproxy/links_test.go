@@ -41,20 +41,24 @@ func TestLinks(t *testing.T) {
 	root := filepath.Join("..", "..")
 	anchors := map[string]map[string]bool{}
 	texts := map[string]string{}
+
 	err := filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
 		if err != nil {
 			return err
 		}
-		if d.IsDir() && path != root && (strings.HasPrefix(d.Name(), ".") && d.Name() != ".github" || d.Name() == "node_modules") {
+		if d.IsDir() && path != root &&
+			(strings.HasPrefix(d.Name(), ".") && d.Name() != ".github" || d.Name() == "node_modules") {
 			return filepath.SkipDir
 		}
 		if filepath.Ext(path) != ".md" {
 			return nil
 		}
+
 		text, err := os.ReadFile(path)
 		if err != nil {
 			return err
 		}
+
 		texts[path] = fence.ReplaceAllString(string(text), "")
 		anchors[path] = anchorsOf(string(text))
 		return nil
@@ -62,18 +66,21 @@ func TestLinks(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	followed := 0
 	for path, text := range texts {
 		for _, l := range links.FindAllStringSubmatch(text, -1) {
 			if strings.Contains(l[1], "://") || strings.HasPrefix(l[1], "mailto:") {
 				continue
 			}
+
 			followed++
 			file, part, _ := strings.Cut(l[1], "#")
 			target := path
 			if file != "" {
 				target = filepath.Join(filepath.Dir(path), file)
 			}
+
 			if _, err := os.Stat(target); err != nil {
 				t.Errorf("%s links to %s, which is not there", path, l[1])
 			} else if part != "" && filepath.Ext(target) == ".md" && !anchors[target][part] {
@@ -81,13 +88,14 @@ func TestLinks(t *testing.T) {
 			}
 		}
 	}
+
 	if followed < 50 {
 		t.Errorf("only %d links were found", followed)
 	}
 }
 
-// releasedLinks has the pages and anchors to which released charts, binaries and examples link, or the runbooks of users.
-// The tests in deploy check the anchors of the alerts.
+// releasedLinks has the pages and anchors to which released charts, binaries and examples link, or the runbooks of
+// users. The tests in deploy check the anchors of the alerts.
 var releasedLinks = map[string]string{
 	"chaos.md":                   "inject-an-error-from-a-test run-it-in-ci with-its-own-records",
 	"dead-letters.md":            "",

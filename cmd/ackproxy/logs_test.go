@@ -10,16 +10,22 @@ import (
 
 func TestReadersOfAChangedLog(t *testing.T) {
 	t.Parallel()
-	log, wrapped := clitest.Trouble(t), ""
+	log, wrapped := clitest.TroubleLog(t), ""
 	for line := range strings.Lines(log) {
 		wrapped += fmt.Sprintf(`{"log": %s}`+"\n", `{"pod": "a", `+strings.TrimSpace(line)[1:])
 	}
+
 	for _, args := range [][]string{{"tail"}, {"explain", "orders.v1/4/1044"}} {
-		if got, want := clitest.Reading(wrapped, args...), clitest.Reading(log, args...); got != want || want.Out == "" {
+		if got, want := clitest.RunWithStdin(wrapped, args...),
+			clitest.RunWithStdin(log, args...); got != want || want.Out == "" {
 			t.Errorf("%v: %+v\nwant %+v", args, got, want)
 		}
-		for want, changed := range map[string]string{"cut off": log[:len(log)-20], "damaged": strings.ReplaceAll(log, `"member_id":`, `"member_id"`)} {
-			if got := clitest.Reading(changed, args...); !strings.Contains(got.Err, want) {
+
+		for want, changed := range map[string]string{
+			"cut off": log[:len(log)-20],
+			"damaged": strings.ReplaceAll(log, `"member_id":`, `"member_id"`),
+		} {
+			if got := clitest.RunWithStdin(changed, args...); !strings.Contains(got.Err, want) {
 				t.Errorf("%v: %q, want %q", args, got.Err, want)
 			}
 		}

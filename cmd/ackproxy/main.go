@@ -71,13 +71,16 @@ bootstrap.servers to the proxy, and their security.protocol to match the proxy's
 		Args:          cobra.NoArgs,
 		RunE:          func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
+
 	root.CompletionOptions.DisableDefaultCmd = true
 	for _, g := range []struct {
 		id, title string
 		commands  []*cobra.Command
 	}{
-		{"run", "Run the proxy:", []*cobra.Command{demo.New(), setup.NewInit(), setup.NewACLs(), run.New(), status.New(), validate.New(), inject.New()}},
-		{"records", "Find out what happened to records:", []*cobra.Command{report.New(), explain.New(), tail.New(), live.New(), audit.New(), dlq.New(), decode.New()}},
+		{"run", "Run the proxy:", []*cobra.Command{demo.New(), setup.NewInit(), setup.NewACLs(), run.New(),
+			status.New(), validate.New(), inject.New()}},
+		{"records", "Find out what happened to records:", []*cobra.Command{report.New(), explain.New(), tail.New(),
+			live.New(), audit.New(), dlq.New(), decode.New()}},
 		{"incident", "End an incident:", []*cobra.Command{rules.NewPause(), rules.NewResume(), rules.New()}},
 		{"test", "Test consumers and policies:", []*cobra.Command{chaos.New(), plugins.New()}},
 		{"other", "Other commands:", []*cobra.Command{versioncmd.New(), completion.New()}},
@@ -88,6 +91,7 @@ bootstrap.servers to the proxy, and their security.protocol to match the proxy's
 			root.AddCommand(c)
 		}
 	}
+
 	setUpHelp(root)
 	addGuessHints(root)
 	return root

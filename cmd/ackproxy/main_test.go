@@ -133,11 +133,13 @@ func TestVersionJSON(t *testing.T) {
 	if err := json.Unmarshal([]byte(r.Out), &v); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, k := range []string{"version", "commit", "kafka_schema", "go_version"} {
 		if v[k] == "" {
 			t.Errorf("%s is missing in %s", k, r.Out)
 		}
 	}
+
 	if v["kafka_schema"] != "4.4" || len(v) != 4 {
 		t.Error(r.Out)
 	}
@@ -150,6 +152,7 @@ func TestBrokenPipe(t *testing.T) {
 	cmd.Stdin = strings.NewReader(strings.Repeat(clitest.Golden(t)["share_ack_req_v1_mixed_gap"].Hex, 2000))
 	var errs bytes.Buffer
 	cmd.Stderr = &errs
+
 	out, err := cmd.StdoutPipe()
 	if err != nil {
 		t.Fatal(err)
@@ -160,6 +163,7 @@ func TestBrokenPipe(t *testing.T) {
 	if _, err := out.Read(make([]byte, 10)); err != nil {
 		t.Error(err)
 	}
+
 	out.Close()
 	err = cmd.Wait()
 	if errs.Len() > 0 {
@@ -173,9 +177,16 @@ func TestBrokenPipe(t *testing.T) {
 // If the output cannot be written, the command reports an error.
 func TestNothingCanBePrinted(t *testing.T) {
 	t.Parallel()
-	for _, args := range [][]string{{"version"}, {"version", "-o", "json"}, {"decode", "--hex", "0000001c004f00010000000700056170702d31036731036d31ffffffff0100"}, {"validate"}, {"-h"}} {
+	for _, args := range [][]string{
+		{"version"},
+		{"version", "-o", "json"},
+		{"decode", "--hex", "0000001c004f00010000000700056170702d31036731036d31ffffffff0100"},
+		{"validate"},
+		{"-h"},
+	} {
 		var errs bytes.Buffer
-		if status := clitest.Execute(args, strings.NewReader(""), fullDisk{}, &errs); status != cli.StatusNo || !strings.Contains(errs.String(), "no space left") {
+		if status := clitest.Execute(args, strings.NewReader(""), fullDisk{}, &errs); status != cli.StatusNo ||
+			!strings.Contains(errs.String(), "no space left") {
 			t.Errorf("%v: status %d: %s", args, status, &errs)
 		}
 	}

@@ -19,14 +19,16 @@ func readFromRoot(t *testing.T, file string) string {
 	return string(text)
 }
 
-// repositoryFiles returns the paths from the root of all files that match, without caches, test data and results of builds.
+// repositoryFiles returns the paths from the root of all files that match, without caches, test data and results of
+// builds.
 func repositoryFiles(t *testing.T, matches func(file string) bool) (files []string) {
 	t.Helper()
 	err := fs.WalkDir(os.DirFS("../.."), ".", func(file string, d fs.DirEntry, err error) error {
 		switch {
 		case err != nil:
 			return err
-		case d.IsDir() && file != "." && (d.Name()[0] == '.' || slices.Contains([]string{"bin", "dist", "node_modules", "testdata"}, d.Name())):
+		case d.IsDir() && file != "." &&
+			(d.Name()[0] == '.' || slices.Contains([]string{"bin", "dist", "node_modules", "testdata"}, d.Name())):
 			return fs.SkipDir
 		case d.Type().IsRegular() && matches(file):
 			files = append(files, file)
@@ -36,6 +38,7 @@ func repositoryFiles(t *testing.T, matches func(file string) bool) (files []stri
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	return files
 }
 
@@ -43,9 +46,11 @@ func manualPages(t *testing.T) []string {
 	return repositoryFiles(t, func(file string) bool { return path.Ext(file) == ".md" })
 }
 
-// shippedFiles returns the files besides pages whose text users see: charts, alerts, dashboards, packages and the example.
+// shippedFiles returns the files besides pages whose text users see: charts, alerts, dashboards, packages and the
+// example.
 func shippedFiles(t *testing.T) []string {
-	shipped := regexp.MustCompile(`^(config\.example\.yaml|helm/ackproxy.*|deploy/.*\.(yaml|json|sql)|packaging/[^/]*\.(sh|yaml|service))$`)
+	shipped := regexp.MustCompile(
+		`^(config\.example\.yaml|helm/ackproxy.*|deploy/.*\.(yaml|json|sql)|packaging/[^/]*\.(sh|yaml|service))$`)
 	return repositoryFiles(t, func(file string) bool { return shipped.MatchString(file) && path.Ext(file) != ".md" })
 }
 
@@ -53,7 +58,8 @@ func shippedFiles(t *testing.T) []string {
 func programFiles(t *testing.T) []string {
 	return repositoryFiles(t, func(file string) bool {
 		source := slices.Contains([]string{".go", ".py", ".proto", ".js", ".html"}, path.Ext(file))
-		return source && !strings.HasSuffix(file, "_test.go") && !strings.HasPrefix(file, "e2e/") && !strings.HasPrefix(file, "bench/")
+		return source && !strings.HasSuffix(file, "_test.go") && !strings.HasPrefix(file, "e2e/") &&
+			!strings.HasPrefix(file, "bench/")
 	})
 }
 
@@ -79,11 +85,13 @@ func TestNoCommitInManual(t *testing.T) {
 	if err != nil || len(released) == 0 {
 		t.Fatalf("the table has the commits %v; %v", released, err)
 	}
+
 	for _, sample := range samples {
 		if len(commitsIn(sample.Name())) > 0 && !slices.Contains(released, sample.Name()) {
 			t.Errorf("the table of releases lacks %s", sample.Name())
 		}
 	}
+
 	for _, file := range append(manualPages(t), shippedFiles(t)...) {
 		text := readFromRoot(t, file)
 		if file == "docs/reference/compatibility.md" {
@@ -93,6 +101,7 @@ func TestNoCommitInManual(t *testing.T) {
 			t.Errorf("%s names the commit %s: write the number of the release", file, commit)
 		}
 	}
+
 	for _, file := range programFiles(t) { // code has other hex words, so only the known commits count
 		text := readFromRoot(t, file)
 		for _, commit := range released {
@@ -116,6 +125,7 @@ func TestPagesThatOthersName(t *testing.T) {
 			}
 		}
 	}
+
 	if followed < 50 {
 		t.Errorf("only %d links were found", followed)
 	}
@@ -125,7 +135,8 @@ func TestIndexHasEveryPage(t *testing.T) {
 	t.Parallel()
 	index := readFromRoot(t, "docs/README.md")
 	for _, page := range manualPages(t) {
-		if name, ok := strings.CutPrefix(page, "docs/"); ok && name != "README.md" && !strings.Contains(index, "]("+name+")") {
+		if name, ok := strings.CutPrefix(page, "docs/"); ok && name != "README.md" &&
+			!strings.Contains(index, "]("+name+")") {
 			t.Errorf("docs/README.md does not list %s", name)
 		}
 	}

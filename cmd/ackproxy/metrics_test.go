@@ -34,15 +34,19 @@ func withAll(t *testing.T, upstream string) string {
 	t.Helper()
 	path, sum := clitest.PluginFile(t)
 	dir := clitest.Keys(t, certgen.NewCA("test").Server([]string{"127.0.0.1"}))
-	return clitest.ConfigFile(t, fmt.Sprintf("listen: {bootstrap: '127.0.0.1:0', tls: {cert: %[1]s/tls.crt, key: %[1]s/tls.key}}\nadmin: {listen: '127.0.0.1:0'}\n"+
-		"upstream: {bootstrap: [%[2]q]}\naudit: {sinks: ['kafka:audit']}\nstate: {dir: %[1]s}\npolicies:\n  - {name: rules, builtin: rules, config: {rules: []}}\n  - {name: letters, builtin: dlq, config: {cluster: {bootstrap: [%[2]q]}}}\n", dir, upstream)+
-		clitest.PolicyLine("mine", path, sum, ""))
+	return clitest.ConfigFile(t,
+		fmt.Sprintf("listen: {bootstrap: '127.0.0.1:0', tls: {cert: %[1]s/tls.crt, key: %[1]s/tls.key}}\nadmin: {listen: '127.0.0.1:0'}\n"+
+			"upstream: {bootstrap: [%[2]q]}\naudit: {sinks: ['kafka:audit']}\nstate: {dir: %[1]s}\npolicies:\n  - {name: rules, builtin: rules, config: {rules: []}}\n  - {name: letters, builtin: dlq, config: {cluster: {bootstrap: [%[2]q]}}}\n",
+			dir, upstream)+
+			clitest.PolicyLine("mine", path, sum, ""))
 }
 
 const metricsIntro = `# Metrics
 
-Prometheus reads the metrics of ackproxy from ` + "`http://127.0.0.1:9464/metrics`" + `. The setting ` + "`admin.listen`" + ` changes the address.
-The table lists all metrics of ackproxy. The metrics for policies, plugins and fault injection exist only if you use these features. The standard Go metrics (` + "`go_*`, `process_*`" + `) are there too.
+Prometheus reads the metrics of ackproxy from ` + "`http://127.0.0.1:9464/metrics`" + `. The setting ` +
+	"`admin.listen`" + ` changes the address.
+The table lists all metrics of ackproxy. The metrics for policies, plugins and fault injection exist only if you use these features. The standard Go metrics (` +
+	"`go_*`, `process_*`" + `) are there too.
 
 - [Alerts](../alerts.md) are ready to use, and each alert has a runbook.
 - [deploy/grafana](../../deploy/grafana) has dashboards for share groups, dead letters and the proxy itself.
@@ -76,12 +80,14 @@ func TestMetricsPage(t *testing.T) {
 	if len(report.Problems) > 0 {
 		t.Fatal(report.Problems)
 	}
+
 	c.Chaos.Allowed = true
 	a, err := app.New(t.Context(), c, zerolog.Nop(), app.Options{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer a.Close()
+
 	all := make(chan *prometheus.Desc)
 	go func() { a.Metrics.Describe(all); fleet.NewPage(nil, nil).Describe(all); close(all) }()
 	rows := map[string]string{}
@@ -98,13 +104,15 @@ func TestMetricsPage(t *testing.T) {
 		}
 		rows[m[1]] = fmt.Sprintf("| `%s` | %s | %s |\n", m[1], strings.Join(labels, ", "), m[2])
 	}
-	compareDocument(t, "../../docs/reference/metrics.md", metricsIntro+strings.Join(slices.Collect(func(yield func(string) bool) {
-		for _, name := range slices.Sorted(maps.Keys(rows)) {
-			if !yield(rows[name]) {
-				return
+
+	compareDocument(t, "../../docs/reference/metrics.md",
+		metricsIntro+strings.Join(slices.Collect(func(yield func(string) bool) {
+			for _, name := range slices.Sorted(maps.Keys(rows)) {
+				if !yield(rows[name]) {
+					return
+				}
 			}
-		}
-	}), ""))
+		}), ""))
 }
 
 var (
@@ -112,27 +120,35 @@ var (
 	literal  = regexp.MustCompile(`(\w+)="([^"$]*)"`)
 )
 
-// TestMetricsOfDashboards checks that each metric in a dashboard or an alert exists once a consumer has accepted a record, before any error.
+// TestMetricsOfDashboards checks that each metric in a dashboard or an alert exists once a consumer has accepted a
+// record, before any error.
 func TestMetricsOfDashboards(t *testing.T) {
 	t.Parallel()
 	broker := testkit.Broker(t, kfake.SeedTopics(1, "orders"))
 	broker.SetGroupConfigs("billing", map[string]string{"share.auto.offset.reset": "earliest"})
 	p := clitest.Start(t, "-c", withAll(t, broker.ListenAddrs()[0]))
 	p.AwaitPlugins()
-	here := func(ctx context.Context, network, address string) (net.Conn, error) { // the plugin sends clients to another host
+
+	// the plugin sends clients to another host
+	here := func(ctx context.Context, network, address string) (net.Conn, error) {
 		_, port, _ := net.SplitHostPort(address)
 		return (&tls.Dialer{Config: &tls.Config{InsecureSkipVerify: true}}).DialContext(ctx, network, "127.0.0.1:"+port)
 	}
-	client, err := kgo.NewClient(kgo.SeedBrokers(p.Address), kgo.Dialer(here), kgo.ConsumeTopics("orders"), kgo.ShareGroup("billing"))
+
+	client, err := kgo.NewClient(kgo.SeedBrokers(p.Address), kgo.Dialer(here), kgo.ConsumeTopics("orders"),
+		kgo.ShareGroup("billing"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer client.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), clitest.Patience)
+
+	ctx, cancel := context.WithTimeout(t.Context(), clitest.Timeout)
 	defer cancel()
+
 	if err := client.ProduceSync(ctx, &kgo.Record{Topic: "orders", Value: []byte("1")}).FirstErr(); err != nil {
 		t.Fatal(err)
 	}
+
 	for accepted := false; !accepted; {
 		fetches := client.PollFetches(ctx)
 		if ctx.Err() != nil {
@@ -140,9 +156,11 @@ func TestMetricsOfDashboards(t *testing.T) {
 		}
 		fetches.EachRecord(func(r *kgo.Record) { r.Ack(kgo.AckAccept); accepted = true })
 	}
+
 	if err := client.FlushAcks(ctx); err != nil {
 		t.Fatal(err)
 	}
+
 	page := httptest.NewRecorder()
 	fleet.NewPage(nil, nil).Handler(false).ServeHTTP(page, httptest.NewRequest("GET", "/metrics", nil))
 	ofFleet := page.Body.String() + optionalSeries()
@@ -153,6 +171,7 @@ func TestMetricsOfDashboards(t *testing.T) {
 			try.Errorf("the acknowledgement is not counted:\n%s", metrics)
 			return
 		}
+
 		metrics += ofFleet
 		for file, all := range selectors {
 			for _, named := range all {
@@ -171,6 +190,7 @@ func deployedSelectors(t *testing.T) map[string][][]string {
 	if len(files) < 5 {
 		t.Fatalf("only %q, want 5 files at least", files)
 	}
+
 	selectors := map[string][][]string{}
 	for _, file := range files {
 		text, err := os.ReadFile(file)
@@ -181,6 +201,7 @@ func deployedSelectors(t *testing.T) map[string][][]string {
 			selectors[file] = selector.FindAllStringSubmatch(strings.ReplaceAll(string(text), `\"`, `"`), -1)
 		}
 	}
+
 	return selectors
 }
 
@@ -189,14 +210,18 @@ func optionalSeries() (text string) {
 	all := make(chan *prometheus.Desc, 100)
 	fleet.NewPage(nil, nil).Describe(all)
 	close(all)
+
 	for d := range all {
 		if m := described.FindStringSubmatch(d.String()); m != nil && strings.Contains(m[2], "Absent") {
 			text += m[1] + " 0\n"
 		}
 	}
-	for _, cause := range []ledger.Cause{ledger.CauseRejected, ledger.CauseDeliveryLimit, ledger.CauseDeadLetterLost, ledger.CauseEndNotLogged} {
+
+	for _, cause := range []ledger.Cause{ledger.CauseRejected, ledger.CauseDeliveryLimit, ledger.CauseDeadLetterLost,
+		ledger.CauseEndNotLogged} {
 		text += fmt.Sprintf("ackproxy_fleet_lost_records{cause=%q} 1\n", cause)
 	}
+
 	text += fmt.Sprintf("ackproxy_fleet_ongoing_findings{cause=%q} 1\n", findings.CauseDeadLetterTopic)
 	text += "ackproxy_rule_paused_groups 1\n" // only during a pause: TestRulesOnDeliveries in e2e sees it
 	return text

@@ -26,24 +26,30 @@ func TestBuiltinAudit(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	main, more := filepath.Join(dir, "main.jsonl"), filepath.Join(dir, "audit.jsonl")
-	file := clitest.ConfigFile(t, "upstream: {bootstrap: ["+`"`+clitest.Cluster(t)+`"`+"]}\naudit: {sinks: [{type: file, path: "+main+"}]}\n"+
-		"policies: [{name: audit, builtin: audit, config: {sinks: [{type: file, path: "+more+"}]}}]\n")
+	file := clitest.ConfigFile(t,
+		"upstream: {bootstrap: ["+`"`+clitest.Cluster(t)+`"`+"]}\naudit: {sinks: [{type: file, path: "+main+"}]}\n"+
+			"policies: [{name: audit, builtin: audit, config: {sinks: [{type: file, path: "+more+"}]}}]\n")
+
 	p := clitest.Start(t, "-c", file, "--state", dir)
 	if _, metrics := p.Get("/metrics"); !strings.Contains(metrics, `ackproxy_audit_head_seq{stream="audit"}`) ||
 		!strings.Contains(metrics, `ackproxy_audit_head_seq{stream="policies.audit"}`) {
 		t.Error(metrics)
 	}
+
 	c := p.Dial()
 	acknowledge := clitest.Golden(t)["share_ack_req_v1_reject_range"]
-	clitest.Ask(t, c, acknowledge.Bytes(t))
+	clitest.RoundTrip(t, c, acknowledge.Bytes(t))
 	c.Close()
 	p.Signal(syscall.SIGTERM)
+
 	if status := p.Wait(); status != 0 {
 		t.Errorf("exit status: got %d, want 0", status)
 	}
+
 	for _, path := range []string{main, more} {
 		text, err := os.ReadFile(path)
-		if err != nil || !strings.Contains(string(text), `"last":150391,"type":"reject"`) || !strings.Contains(string(text), `"stop"`) {
+		if err != nil || !strings.Contains(string(text), `"last":150391,"type":"reject"`) ||
+			!strings.Contains(string(text), `"stop"`) {
 			t.Errorf("%s: %v, %s", path, err, text)
 		}
 	}
@@ -51,9 +57,11 @@ func TestBuiltinAudit(t *testing.T) {
 
 // validate and run report mistakes in built-in policies with their positions.
 func TestBuiltinProblems(t *testing.T) {
-	file := clitest.ConfigFile(t, "policies:\n  - name: more\n    builtin: audit\n    config:\n      sinks:\n        - {type: file}\n        - {type: stdout}\n"+
-		"  - {name: dead, builtin: dlq, config: {cluster: {bootstrap: []}}}\n")
-	want := file + ":6:11: policies[0].config.sinks[0]: the file sink has no path (write {type: file, path: /var/log/ackproxy/audit.jsonl})\n" +
+	file := clitest.ConfigFile(t,
+		"policies:\n  - name: more\n    builtin: audit\n    config:\n      sinks:\n        - {type: file}\n        - {type: stdout}\n"+
+			"  - {name: dead, builtin: dlq, config: {cluster: {bootstrap: []}}}\n")
+	want := file +
+		":6:11: policies[0].config.sinks[0]: the file sink has no path (write {type: file, path: /var/log/ackproxy/audit.jsonl})\n" +
 		file + ":8:51: policies[1].config.cluster.bootstrap: is missing (write [kafka-1:9092, kafka-2:9092])\n"
 	if r := clitest.InProcess(t, "validate", "-c", file); r.Status != 2 || r.Out != want {
 		t.Errorf("status %d\n%s\nwant\n%s", r.Status, r.Out, want)
@@ -61,20 +69,28 @@ func TestBuiltinProblems(t *testing.T) {
 	if r := clitest.InProcess(t, "run", "-c", file); r.Status != 2 || r.Err != want {
 		t.Errorf("status %d\n%s\nwant\n%s", r.Status, r.Err, want)
 	}
-	file = clitest.ConfigFile(t, "policies:\n  - name: dead\n    builtin: dlq\n    config:\n      cluster: {bootstrap: [\"127.0.0.1:http\"], tls: {ca: /nowhere/ca.pem}}\n")
-	want = file + ":5:29: policies[0].config.cluster.bootstrap[0]: \"127.0.0.1:http\": the port \"http\" is out of range (write a port of 1 to 65535)\n"
+
+	file = clitest.ConfigFile(t,
+		"policies:\n  - name: dead\n    builtin: dlq\n    config:\n      cluster: {bootstrap: [\"127.0.0.1:http\"], tls: {ca: /nowhere/ca.pem}}\n")
+	want = file +
+		":5:29: policies[0].config.cluster.bootstrap[0]: \"127.0.0.1:http\": the port \"http\" is out of range (write a port of 1 to 65535)\n"
 	if r := clitest.InProcess(t, "validate", "-c", file); r.Status != 2 || r.Out != want {
 		t.Errorf("status %d\n%s\nwant\n%s", r.Status, r.Out, want)
 	}
-	file = clitest.ConfigFile(t, "policies:\n  - name: dead\n    builtin: dlq\n    config:\n      cluster: {bootstrap: [\"k:1\"], tls: {ca: /nowhere/ca.pem}}\n"+
-		"      source: {bootstrap: [\"k:1\"], sasl: {mechanism: PLAIN, username: u, password_file: /nowhere/p}}\n")
-	want = file + ":5:43: policies[0].config.cluster.tls.ca: the file cannot be read: open /nowhere/ca.pem: no such file or directory\n" +
+
+	file = clitest.ConfigFile(t,
+		"policies:\n  - name: dead\n    builtin: dlq\n    config:\n      cluster: {bootstrap: [\"k:1\"], tls: {ca: /nowhere/ca.pem}}\n"+
+			"      source: {bootstrap: [\"k:1\"], sasl: {mechanism: PLAIN, username: u, password_file: /nowhere/p}}\n")
+	want = file +
+		":5:43: policies[0].config.cluster.tls.ca: the file cannot be read: open /nowhere/ca.pem: no such file or directory\n" +
 		file + ":6:74: policies[0].config.source.sasl.password_file: the file cannot be read: open /nowhere/p: no such file or directory\n"
+
 	for _, command := range []string{"validate", "run"} {
 		if r := clitest.InProcess(t, command, "-c", file); r.Status != 2 || r.Out+r.Err != want {
 			t.Errorf("%s: status %d\n%s%s\nwant\n%s", command, r.Status, r.Out, r.Err, want)
 		}
 	}
+
 	file = clitest.ConfigFile(t, "policies: [{name: more, builtin: audit, config: {sinks: [{type: stdout}]}}]\n")
 	want = file + ":1:58: policies[0].config.sinks[0]: two sinks write to stdout (give each sink its own destination)\n"
 	if r := clitest.InProcess(t, "validate", "-c", file); r.Status != 2 || r.Out != want {
@@ -87,11 +103,16 @@ func TestNoPayloads(t *testing.T) {
 	const warning = "policies[0].config: protocol.keep_records is 0 and there is no source, so dead letters will have no payload " +
 		"(set keep_records or source)\n"
 	assumedLimits := func(place string) string {
-		return "warning: " + place + ": policies[0].config.source: is missing, and cluster shares no address with the upstream. " + config.AssumedLimits +
+		return "warning: " + place +
+			": policies[0].config.source: is missing, and cluster shares no address with the upstream. " +
+			config.AssumedLimits +
 			" (write source: {} for the upstream, with sasl if the upstream requires it, or set kafka_client)\n"
 	}
+
 	for source, want := range map[string]string{"": warning, ", source: {bootstrap: [\"k:1\"]}": ""} {
-		file := clitest.ConfigFile(t, "protocol: {keep_records: 0}\npolicies: [{name: dead, builtin: dlq, config: {cluster: {bootstrap: [\"k:1\"]}"+source+"}}]\n")
+		file := clitest.ConfigFile(t,
+			"protocol: {keep_records: 0}\npolicies: [{name: dead, builtin: dlq, config: {cluster: {bootstrap: [\"k:1\"]}"+
+				source+"}}]\n")
 		if want != "" {
 			want = assumedLimits(file+":2:47") + "warning: " + file + ":2:47: " + want
 		}
@@ -99,6 +120,7 @@ func TestNoPayloads(t *testing.T) {
 			t.Errorf("status %d, %s%s", r.Status, r.Out, r.Err)
 		}
 	}
+
 	file := clitest.ConfigFile(t, "policies: [{name: dead, builtin: dlq, config: {cluster: {bootstrap: [\"k:1\"]}}}]\n")
 	if r := clitest.InProcess(t, "validate", "-c", file); r.Status != 0 || r.Err != assumedLimits(file+":1:47") {
 		t.Errorf("status %d, %s%s", r.Status, r.Out, r.Err)
@@ -120,21 +142,27 @@ func TestEndpointPolicies(t *testing.T) {
 		"second":    {rules + clitest.PolicyLine("mine", path, sum, ""), "other", "edge:"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			p := clitest.Start(t, "-c", clitest.ConfigFile(t, "policies:\n"+c.policies), "--upstream", broker, "--state", "st", "--advertise", "127.0.0.9")
+			p := clitest.Start(t, "-c", clitest.ConfigFile(t, "policies:\n"+c.policies), "--upstream", broker,
+				"--state", "st", "--advertise", "127.0.0.9")
 			p.AwaitPlugins()
-			p.Answers("/readyz", 200)
+			p.AwaitHTTPStatus("/readyz", 200)
+
 			want := c.want
 			if want == "" {
 				want = "127.0.0.9:"
 			}
+
 			request := kmsg.NewPtrMetadataRequest()
 			request.Version = 7
-			answer := clitest.Ask(t, p.Dial(), kmsg.NewRequestFormatter(kmsg.FormatterClientID(c.clientID)).AppendRequest(nil, request, 1))
+			answer := clitest.RoundTrip(t, p.Dial(),
+				kmsg.NewRequestFormatter(kmsg.FormatterClientID(c.clientID)).AppendRequest(nil, request, 1))
 			told := kmsg.NewPtrMetadataResponse()
 			told.Version = 7
+
 			if err := told.ReadFrom(answer[8:]); err != nil || len(told.Brokers) != 1 {
 				t.Fatalf("%v, %+v", err, told)
 			}
+
 			b := told.Brokers[0]
 			if got := fmt.Sprintf("%s:%d", b.Host, b.Port); b.NodeID != 0 || !strings.HasPrefix(got, want) {
 				t.Errorf("told %s, want %s", got, want)
@@ -150,6 +178,7 @@ func yamlOf(t *testing.T, document, heading string) string {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	_, after, found := strings.Cut("\n"+string(text), "\n"+heading)
 	_, after, shown := strings.Cut(after, "```yaml\n")
 	block, _, ended := strings.Cut(after, "```\n")
@@ -165,6 +194,7 @@ func TestDocumentedPolicies(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	_, commented, _ := strings.Cut(string(example), "# - name: more")
 	commented, _, _ = strings.Cut("# - name: more"+commented, "\n\n")
 	commented = "policies:\n" + strings.ReplaceAll(strings.TrimPrefix(commented, "# "), "\n# ", "\n")
@@ -178,33 +208,42 @@ func TestDocumentedPolicies(t *testing.T) {
 		{letters + yamlOf(t, reference, "## Where dead letters go") + yamlOf(t, reference, "## Stop a group"), 1},
 	} {
 		file := clitest.ConfigFile(t, c.text)
-		if r := clitest.InProcess(t, "plugins", "list", "-c", file, "-o", "json"); r.Status != 0 || strings.Count(r.Out, "\n") != c.want {
+		if r := clitest.InProcess(t, "plugins", "list", "-c", file, "-o", "json"); r.Status != 0 ||
+			strings.Count(r.Out, "\n") != c.want {
 			t.Errorf("status %d\n%s%s\nof\n%s", r.Status, r.Out, r.Err, c.text)
 		}
 	}
 }
 
-// TestDeadLettersPage follows docs/dead-letters.md: a consumer rejects a record, inspect shows it, and redrive would return it.
+// TestDeadLettersPage follows docs/dead-letters.md: a consumer rejects a record, inspect shows it, and redrive would
+// return it.
 func TestDeadLettersPage(t *testing.T) {
 	k := testkit.Broker(t, kfake.SeedTopics(1, "orders"))
 	k.SetGroupConfigs("billing", map[string]string{"share.auto.offset.reset": "earliest"})
 	state := t.TempDir()
-	file := clitest.ConfigFile(t, strings.ReplaceAll(yamlOf(t, "../../docs/dead-letters.md", "## Set it up"), "localhost:9092", k.ListenAddrs()[0])+
+
+	file := clitest.ConfigFile(t, strings.ReplaceAll(yamlOf(t, "../../docs/dead-letters.md", "## Set it up"),
+		"localhost:9092", k.ListenAddrs()[0])+
 		fmt.Sprintf("state: {dir: %q}\n", state))
 	if r := clitest.InProcess(t, "validate", "-c", file, "--online"); r.Status != 0 {
 		t.Fatalf("status %d\n%s%s", r.Status, r.Out, r.Err)
 	}
+
 	p := clitest.Start(t, "-c", file)
-	ctx, cancel := context.WithTimeout(t.Context(), clitest.Patience)
+	ctx, cancel := context.WithTimeout(t.Context(), clitest.Timeout)
 	defer cancel()
-	member, err := kgo.NewClient(kgo.SeedBrokers(p.Address), kgo.ConsumeTopics("orders"), kgo.ShareGroup("billing"), kgo.DefaultProduceTopic("orders"))
+
+	member, err := kgo.NewClient(kgo.SeedBrokers(p.Address), kgo.ConsumeTopics("orders"), kgo.ShareGroup("billing"),
+		kgo.DefaultProduceTopic("orders"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer member.Close()
+
 	if err := member.ProduceSync(ctx, kgo.StringRecord("unreadable")).FirstErr(); err != nil {
 		t.Fatal(err)
 	}
+
 	for rejected := false; !rejected; {
 		fetches := member.PollFetches(ctx)
 		if ctx.Err() != nil {
@@ -212,15 +251,20 @@ func TestDeadLettersPage(t *testing.T) {
 		}
 		fetches.EachRecord(func(r *kgo.Record) { r.Ack(kgo.AckReject); rejected = true })
 	}
+
 	if err := member.FlushAcks(ctx); err != nil {
 		t.Fatal(err)
 	}
+
 	r := clitest.InProcess(t, "dlq", "inspect", "-c", file, "-o", "json")
 	var row redrive.Row
-	if err := json.Unmarshal([]byte(r.Out), &row); err != nil || row.DLQ != "dlq.orders" || row.Where != redrive.InTopic || row.Topic != "orders" ||
-		row.Group != "billing" || row.Reason != "client_reject" || row.Payload != "full" || row.Letters != 1 || row.Bytes != int64(len("unreadable")) {
+	if err := json.Unmarshal([]byte(r.Out), &row); err != nil || row.DLQ != "dlq.orders" ||
+		row.Where != redrive.InTopic || row.Topic != "orders" ||
+		row.Group != "billing" || row.Reason != "client_reject" || row.Payload != "full" || row.Letters != 1 ||
+		row.Bytes != int64(len("unreadable")) {
 		t.Errorf("%v: %s%s", err, r.Out, r.Err)
 	}
+
 	r = clitest.InProcess(t, "dlq", "redrive", "-c", file, "--topic", "dlq.orders", "--dry-run")
 	if r.Status != 0 || r.Out != "dlq.orders: 1 records read, 1 would be replayed (1 to orders)\n" {
 		t.Errorf("status %d: %s%s", r.Status, r.Out, r.Err)
@@ -233,20 +277,26 @@ func TestNoPlugin(t *testing.T) {
 	if err := os.Chmod(dir, 0o700); err != nil {
 		t.Fatal(err)
 	}
+
 	for what, c := range map[string]struct{ script, says string }{
 		"no plugin": {"#!/bin/sh\necho hello\n", "plugin mine: "},
-		"newer":     {"#!/bin/sh\necho '1|9|unix|/tmp/none|grpc|'\nsleep 10\n", "is too old: it uses protocol 1, and the plugin needs 9"},
+		"newer": {"#!/bin/sh\necho '1|9|unix|/tmp/none|grpc|'\nsleep 10\n",
+			"is too old: it uses protocol 1, and the plugin needs 9"},
 	} {
 		program := filepath.Join(dir, strings.ReplaceAll(what, " ", "-"))
 		if err := os.WriteFile(program, []byte(c.script), 0o700); err != nil {
 			t.Fatal(err)
 		}
-		file := clitest.ConfigFile(t, fmt.Sprintf("listen: {bootstrap: \"127.0.0.1:0\"}\nadmin: {listen: none}\npolicies:\n  - name: mine\n    plugin: {path: %s, sha256: %x}\n",
-			program, sha256.Sum256([]byte(c.script))))
-		if r := clitest.InProcess(t, "validate", "-c", file); r.Status != 2 || !strings.Contains(r.Out, file+":5:13: policies[0].plugin: ") || !strings.Contains(r.Out, c.says) {
+
+		file := clitest.ConfigFile(t,
+			fmt.Sprintf("listen: {bootstrap: \"127.0.0.1:0\"}\nadmin: {listen: none}\npolicies:\n  - name: mine\n    plugin: {path: %s, sha256: %x}\n",
+				program, sha256.Sum256([]byte(c.script))))
+		if r := clitest.InProcess(t, "validate", "-c", file); r.Status != 2 ||
+			!strings.Contains(r.Out, file+":5:13: policies[0].plugin: ") || !strings.Contains(r.Out, c.says) {
 			t.Errorf("%s: status %d\n%s%s", what, r.Status, r.Out, r.Err)
 		}
-		if r := clitest.InProcess(t, "run", "-c", file); r.Status != 1 || !strings.Contains(r.Err, file+":4:5: policies[0]: ") || !strings.Contains(r.Err, c.says) {
+		if r := clitest.InProcess(t, "run", "-c", file); r.Status != 1 ||
+			!strings.Contains(r.Err, file+":4:5: policies[0]: ") || !strings.Contains(r.Err, c.says) {
 			t.Errorf("%s: status %d\n%s%s", what, r.Status, r.Out, r.Err)
 		}
 	}

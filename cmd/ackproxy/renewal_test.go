@@ -44,6 +44,7 @@ func testRenewal(t *testing.T, format string) {
 		mustSucceed(t, err)
 		return parsed
 	}
+
 	var lastClient atomic.Value
 	broker := clitest.Cluster(t, kfake.TLS(&tls.Config{
 		Certificates: []tls.Certificate{parse(ca.Server([]string{"127.0.0.1"}))},
@@ -63,10 +64,12 @@ func testRenewal(t *testing.T, format string) {
 			broker, oneLine(ca.Cert), keyStore)
 		mustSucceed(t, os.WriteFile(path, []byte(text), 0o600))
 	}
+
 	issue := func(name string, days int) {
 		pair := ca.Client(name, certgen.Valid(time.Now().Add(-time.Hour), time.Now().UTC().AddDate(0, 0, days)))
 		if format == "PEM" {
-			writeProperties("ssl.keystore.certificate.chain=" + oneLine(pair.Cert) + "\nssl.keystore.key=" + oneLine(pair.Key))
+			writeProperties("ssl.keystore.certificate.chain=" + oneLine(pair.Cert) + "\nssl.keystore.key=" +
+				oneLine(pair.Key))
 			return
 		}
 		store, err := pkcs12.Modern.Encode(parse(pair).PrivateKey, pair.Leaf, nil, name)
@@ -93,12 +96,14 @@ func testRenewal(t *testing.T, format string) {
 			return lastClient.Load() == name && strings.Contains(metrics, `days_left{side="kafka_client"} `+days)
 		})
 	}
+
 	awaitCertificate("old", "2.9")
 
 	writeProperties("ssl.keystore.location=missing.p12")
-	if line := proxy.Line("message", "kafka_client.tls"); !strings.Contains(fmt.Sprint(line), "stay in use") {
+	if line := proxy.AwaitLogLine("message", "kafka_client.tls"); !strings.Contains(fmt.Sprint(line), "stay in use") {
 		t.Errorf("got the log message %v, want that the previous files stay in use", line)
 	}
+
 	awaitCertificate("old", "2.9")
 
 	issue("new", 90)

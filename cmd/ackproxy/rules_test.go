@@ -15,6 +15,7 @@ func TestCommandsWithRules(t *testing.T) {
 	withDLQ := func(more string) string {
 		return clitest.ConfigFile(t, "policies:\n  - {name: letters, builtin: dlq}\n"+more)
 	}
+
 	for _, c := range []struct {
 		args   string
 		status int
@@ -25,11 +26,15 @@ func TestCommandsWithRules(t *testing.T) {
 		{"run --rules " + broken, 2, []string{broken + ":3:"}},
 		{"run --rules absent.yaml", 2, []string{"--rules: absent.yaml cannot be read"}},
 		{"validate -c " + withDLQ("  - {name: r, builtin: rules, config: {rules: []}}"), 2, []string{"put dlq last"}},
-		{"validate -c " + clitest.ConfigFile(t, "policies:\n- name: r\n  builtin: rules\n  config:\n    rules:\n    - {name: a}"), 2, []string{":6:", "match has no type"}},
-		{"validate -c " + clitest.ConfigFile(t, "policies: [{name: d, builtin: dlq, dry_run: true}]"), 2, []string{"dlq has no dry run"}},
+		{"validate -c " +
+			clitest.ConfigFile(t, "policies:\n- name: r\n  builtin: rules\n  config:\n    rules:\n    - {name: a}"), 2,
+			[]string{":6:", "match has no type"}},
+		{"validate -c " + clitest.ConfigFile(t, "policies: [{name: d, builtin: dlq, dry_run: true}]"), 2,
+			[]string{"dlq has no dry run"}},
 		{"plugins list -o json -c " + withDLQ("rules: "+good), 0, []string{`"builtin":"rules"`, `"builtin":"dlq"`}},
 		{"plugins check --partition 7 --offset 5000000000 --key k --header a=b=c --rules " + good, 0,
-			[]string{"renew 5000000001 becomes reject (", "stuck)", "(already settled); broker: no error", "Not tried: other"}},
+			[]string{"renew 5000000001 becomes reject (", "stuck)", "(already settled); broker: no error",
+				"Not tried: other"}},
 	} {
 		r := clitest.InProcess(t, strings.Fields(c.args)...)
 		rest, found := r.Out+r.Err, true

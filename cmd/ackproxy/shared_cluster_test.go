@@ -56,6 +56,7 @@ func newTenant(t *testing.T) *tenant {
 		l, err := net.Listen(network, address)
 		return countingListener{l, x}, err
 	}
+
 	x.cluster = testkit.Broker(t, kfake.ListenFn(listen), kfake.SeedTopics(1, "orders", "dlq.orders"),
 		kfake.EnableSASL(), kfake.Superuser("PLAIN", "sidecar", "p"), kfake.Superuser("PLAIN", "member", "p"))
 	x.cluster.SetGroupConfigs("billing", map[string]string{"share.auto.offset.reset": "earliest"})
@@ -67,60 +68,69 @@ func newTenant(t *testing.T) *tenant {
 		}
 		x.authentications.Add(1)
 		x.cluster.KeepControl()
-		return &kmsg.SASLAuthenticateResponse{Version: authenticate.Version, ErrorCode: kerr.SaslAuthenticationFailed.Code}, nil, x.refusesPassword.Load()
+		return &kmsg.SASLAuthenticateResponse{
+			Version:   authenticate.Version,
+			ErrorCode: kerr.SaslAuthenticationFailed.Code,
+		}, nil, x.refusesPassword.Load()
 	})
 	return x
 }
 
-func (x *tenant) start(dlq string) {
+func (t *tenant) start(dlq string) {
 	config := fmt.Sprintf("kafka_client: {sasl: {mechanism: PLAIN, username: sidecar, password_file: %s}}\ndrain: {grace_period: 15s}\n"+
-		"audit: {sinks: ['kafka:audit']}\npolicies: [{name: dlq, builtin: dlq, config: {%s}}]", clitest.ConfigFile(x.T, "p"), dlq)
-	x.proxy = clitest.Start(x.T, "-c", clitest.ConfigFile(x.T, config), "--upstream", x.cluster.ListenAddrs()[0])
-	go io.Copy(io.Discard, x.proxy.Out)
+		"audit: {sinks: ['kafka:audit']}\npolicies: [{name: dlq, builtin: dlq, config: {%s}}]",
+		clitest.ConfigFile(t.T, "p"), dlq)
+	t.proxy = clitest.Start(t.T, "-c", clitest.ConfigFile(t.T, config), "--upstream", t.cluster.ListenAddrs()[0])
+	go io.Copy(io.Discard, t.proxy.Out)
 }
 
 // settle produces a record, and acknowledges it through the sidecar.
-func (x *tenant) settle(status kgo.AckStatus) {
-	member, err := kgo.NewClient(kgo.SeedBrokers(x.proxy.Address), kgo.SASL(plain.Auth{User: "member", Pass: "p"}.AsMechanism()),
+func (t *tenant) settle(status kgo.AckStatus) {
+	member, err := kgo.NewClient(kgo.SeedBrokers(t.proxy.Address),
+		kgo.SASL(plain.Auth{User: "member", Pass: "p"}.AsMechanism()),
 		kgo.ConsumeTopics("orders"), kgo.ShareGroup("billing"), kgo.FetchMaxWait(50*time.Millisecond))
 	if err != nil {
-		x.Fatal(err)
+		t.Fatal(err)
 	}
 	defer member.Close()
-	ctx, cancel := context.WithTimeout(x.Context(), testkit.Patience)
+
+	ctx, cancel := context.WithTimeout(t.Context(), testkit.Patience)
 	defer cancel()
+
 	err = member.ProduceSync(ctx, &kgo.Record{Topic: "orders"}).FirstErr()
 	for ctx.Err() == nil && member.PollFetches(ctx).NumRecords() == 0 {
 	}
+
 	member.MarkAcks(status)
 	if err := cmp.Or(err, member.FlushAcks(ctx), ctx.Err()); err != nil {
-		x.Fatal(err)
+		t.Fatal(err)
 	}
 }
 
 // wantAtMost counts during a period. A slow machine only lowers the count.
-func (x *tenant) wantAtMost(most int64, what string, counter *atomic.Int64, period func()) {
+func (t *tenant) wantAtMost(most int64, what string, counter *atomic.Int64, period func()) {
 	before := counter.Load()
 	period()
 	counted := counter.Load() - before
-	x.Logf("%d %s", counted, what)
+	t.Logf("%d %s", counted, what)
 	if counted > most {
-		x.Errorf("%d %s, want at most %d", counted, what, most)
+		t.Errorf("%d %s, want at most %d", counted, what, most)
 	}
 }
 
-func (x *tenant) wantDeadLetter(when string) {
-	if n := x.cluster.PartitionInfo("dlq.orders", 0).HighWatermark; n != 1 {
-		x.Errorf("%d dead letters %s, want 1", n, when)
+func (t *tenant) wantDeadLetter(when string) {
+	if n := t.cluster.PartitionInfo("dlq.orders", 0).HighWatermark; n != 1 {
+		t.Errorf("%d dead letters %s, want 1", n, when)
 	}
 }
 
 // stop expects the shutdown to send all that has waited, although the backoff is longer than the grace period.
-func (x *tenant) stop() {
-	x.proxy.Signal(syscall.SIGTERM)
-	status := x.proxy.Wait()
-	if x.cluster.TopicInfo("audit.index") == nil || x.cluster.PartitionInfo("audit.index", 1).HighWatermark == 0 || status != 0 {
-		x.Errorf("exit status %d, want 0 and the last heartbeat in the audit topic", status)
+func (t *tenant) stop() {
+	t.proxy.Signal(syscall.SIGTERM)
+	status := t.proxy.Wait()
+	if t.cluster.TopicInfo("audit.index") == nil ||
+		t.cluster.PartitionInfo("audit.index", 1).HighWatermark == 0 || status != 0 {
+		t.Errorf("exit status %d, want 0 and the last heartbeat in the audit topic", status)
 	}
 }
 
@@ -132,9 +142,14 @@ func TestLoadOnTheCluster(t *testing.T) {
 	aMinute := func() { time.Sleep(time.Minute) }
 	var running sync.WaitGroup // all at once, since they only wait
 	defer running.Wait()
+
 	for name, run := range map[string]func(*tenant){
 		"below min.insync.replicas": func(x *tenant) {
-			fault := x.cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Produce}, Err: kerr.NotEnoughReplicas, Count: -1})
+			fault := x.cluster.Fault(kfake.Fault{
+				Keys:  []kmsg.Key{kmsg.Produce},
+				Err:   kerr.NotEnoughReplicas,
+				Count: -1,
+			})
 			x.start("")
 			time.Sleep(5 * time.Second) // the start has requests of its own
 			x.wantAtMost(150, "requests in 45 s", &x.requests, func() { time.Sleep(45 * time.Second) })
@@ -153,8 +168,14 @@ func TestLoadOnTheCluster(t *testing.T) {
 		},
 		"missing ACLs": func(x *tenant) {
 			denied := func(topic string) kfake.Fault {
-				return kfake.Fault{Keys: []kmsg.Key{kmsg.Metadata}, Topic: topic, Err: kerr.TopicAuthorizationFailed, Count: -1}
+				return kfake.Fault{
+					Keys:  []kmsg.Key{kmsg.Metadata},
+					Topic: topic,
+					Err:   kerr.TopicAuthorizationFailed,
+					Count: -1,
+				}
 			}
+
 			audit, dlq := x.cluster.Fault(denied("audit")), x.cluster.Fault(denied("dlq.orders"))
 			x.start("")
 			x.settle(kgo.AckReject)

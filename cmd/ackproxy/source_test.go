@@ -55,11 +55,13 @@ func (s *source) testSettingsAreRead(t *testing.T) {
 			}
 		}
 	}
+
 	settings := 0
 	for expression, typed := range s.info.Types {
 		if _, isStruct := expression.(*ast.StructType); !isStruct {
 			continue
 		}
+
 		fields := typed.Type.(*types.Struct)
 		for i := range fields.NumFields() {
 			tag := reflect.StructTag(fields.Tag(i))
@@ -67,12 +69,15 @@ func (s *source) testSettingsAreRead(t *testing.T) {
 				continue
 			}
 			settings++
-			if field := fields.Field(i); !read[s.keyOf(field)] && !slices.Contains(onlyChecked, field.Pkg().Name()+"."+field.Name()) {
+			if field := fields.Field(i); !read[s.keyOf(field)] &&
+				!slices.Contains(onlyChecked, field.Pkg().Name()+"."+field.Name()) {
 				t.Errorf("%s: nothing reads the setting %s, apart from checks. Give it to the part that it configures: "+
-					"for the proxy, in proxyConfig of cmd/ackproxy/internal/app/app.go", s.positions.Position(field.Pos()), tag.Get("yaml"))
+					"for the proxy, in proxyConfig of cmd/ackproxy/internal/app/app.go",
+					s.positions.Position(field.Pos()), tag.Get("yaml"))
 			}
 		}
 	}
+
 	if settings < 100 {
 		t.Errorf("%d settings were found, want more than 100", settings)
 	}
@@ -116,14 +121,18 @@ func (s *source) noteReads(f *ast.FuncDecl, read map[string]bool) {
 func (s *source) testContexts(t *testing.T) {
 	allowed := []string{
 		"internal/kafka/kafkaclient/oauth.go", // the library takes its HTTP client in that way
-		"internal/kafka/failover/health.go",   // it traces a lookup through the dialers of its callers, as httptrace does
+		// it traces a lookup through the dialers of its callers, as httptrace does
+		"internal/kafka/failover/health.go",
 	}
+
 	for name, object := range s.info.Uses {
 		if f, isFunc := object.(*types.Func); !isFunc || f.FullName() != "context.WithValue" {
 			continue
 		}
 		at := s.positions.Position(name.Pos())
-		if !slices.ContainsFunc(allowed, func(path string) bool { return strings.HasSuffix(filepath.ToSlash(at.Filename), path) }) {
+		if !slices.ContainsFunc(allowed, func(path string) bool {
+			return strings.HasSuffix(filepath.ToSlash(at.Filename), path)
+		}) {
 			t.Errorf("%s hides a value in a context: make it a field or an argument. For a public package, see internal/wiring", at)
 		}
 	}
@@ -140,6 +149,7 @@ func loadSource(t *testing.T) *source {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	packages := map[string]listedPackage{}
 	for decoder := json.NewDecoder(bytes.NewReader(out)); decoder.More(); {
 		var p listedPackage
@@ -148,13 +158,19 @@ func loadSource(t *testing.T) *source {
 		}
 		packages[p.ImportPath] = p
 	}
-	s := &source{positions: token.NewFileSet(), info: types.Info{Types: map[ast.Expr]types.TypeAndValue{}, Uses: map[*ast.Ident]types.Object{}}}
+
+	s := &source{
+		positions: token.NewFileSet(),
+		info:      types.Info{Types: map[ast.Expr]types.TypeAndValue{}, Uses: map[*ast.Ident]types.Object{}},
+	}
+
 	open := func(path string) (io.ReadCloser, error) { return os.Open(packages[path].Export) }
 	checker := types.Config{Importer: importer.ForCompiler(s.positions, "gc", open)}
 	for path, p := range packages {
 		if !strings.HasPrefix(path, modulePath) {
 			continue
 		}
+
 		var files []*ast.File
 		for _, name := range p.GoFiles {
 			file, err := parser.ParseFile(s.positions, filepath.Join(p.Dir, name), nil, parser.SkipObjectResolution)
@@ -163,10 +179,12 @@ func loadSource(t *testing.T) *source {
 			}
 			files = append(files, file)
 		}
+
 		if _, err := checker.Check(path, s.positions, files, &s.info); err != nil {
 			t.Fatal(err)
 		}
 		s.files = append(s.files, files...)
 	}
+
 	return s
 }

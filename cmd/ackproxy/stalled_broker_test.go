@@ -22,7 +22,7 @@ func TestStalledBrokerGetsFewHandshakes(t *testing.T) {
 	config := "upstream: {tls: {enabled: true}}\naudit: {sinks: ['kafka:audit']}\npolicies: [{name: dlq, builtin: dlq}]"
 	proxy := clitest.Start(t, "-c", clitest.ConfigFile(t, config), "--upstream", relay.Addr())
 	go io.Copy(io.Discard, proxy.Out)
-	proxy.Line("message", "a broker is silent")
+	proxy.AwaitLogLine("message", "a broker is silent")
 
 	const period = 8 * time.Second // a slow machine only lowers the count
 	before := relay.Connections()

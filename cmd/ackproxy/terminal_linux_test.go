@@ -21,6 +21,7 @@ func terminal(t *testing.T) (end, tty *os.File) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	t.Cleanup(func() { end.Close() })
 	n, err := unix.IoctlGetInt(int(end.Fd()), unix.TIOCGPTN)
 	if err == nil {
@@ -32,6 +33,7 @@ func terminal(t *testing.T) (end, tty *os.File) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	t.Cleanup(func() { tty.Close() })
 	return end, tty
 }
@@ -40,15 +42,19 @@ func terminal(t *testing.T) (end, tty *os.File) {
 func TestRunInTerminal(t *testing.T) {
 	t.Parallel()
 	end, tty := terminal(t)
-	cmd := clitest.Command(t, "run", "--listen", "127.0.0.1:0", "--upstream", "127.0.0.1:1", "--admin", "none", "--state", "", "--audit", "stdout")
+	cmd := clitest.Command(t, "run", "--listen", "127.0.0.1:0", "--upstream", "127.0.0.1:1", "--admin", "none",
+		"--state", "", "--audit", "stdout")
 	cmd.Stdout = tty
+
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
+
 	line, err := bufio.NewReader(end).ReadString('\n')
 	if err != nil || !strings.Contains(line, "start") || strings.Contains(line, `{"v"`) {
 		t.Errorf("first line: got %q, %v; want the start event as text", line, err)
 	}
+
 	cmd.Process.Signal(syscall.SIGTERM)
 	if err := cmd.Wait(); err != nil {
 		t.Error(err)

@@ -17,7 +17,8 @@ var ownVersion = regexp.MustCompile(`(?m)(ackproxy[:_-]|ackproxy-inject-|IMAGE:|
 // versionedFiles must name the version. Pages of the manual may.
 var versionedFiles = []string{
 	"helm/ackproxy/Chart.yaml", "helm/ackproxy-inject/Chart.yaml", "Dockerfile", "plugins/python/pyproject.toml",
-	"cmd/ackproxy/internal/inject/sidecar.yaml", "e2e/k8s/life_test.go", "e2e/k8s/node/node_test.go", "e2e/k8s/node/playground_test.go",
+	"cmd/ackproxy/internal/inject/sidecar.yaml", "e2e/k8s/life_test.go", "e2e/k8s/node/node_test.go",
+	"e2e/k8s/node/playground_test.go",
 }
 
 // TestOneVersion compares the version in the charts, the packages and the manual with that of the program. With -update
@@ -29,6 +30,7 @@ func TestOneVersion(t *testing.T) {
 			t.Errorf("%s names no version", file)
 		}
 	}
+
 	for _, file := range append(manualPages(t), versionedFiles...) {
 		if file == "CHANGELOG.md" || file == "docs/reference/compatibility.md" { // they are about earlier releases, too
 			continue
@@ -49,13 +51,17 @@ func TestVersionOfProgram(t *testing.T) {
 func TestVersionOfBuildsAndRelease(t *testing.T) {
 	t.Parallel()
 	// The variables of a make that runs this test must not reach the inner one.
-	out, err := exec.CommandContext(t.Context(), "env", "-u", "MAKEFLAGS", "-u", "VERSION", "make", "-C", "../..", "-n", "build", "dist").CombinedOutput()
-	for _, want := range []string{"-X main.version=" + buildinfo.Release + " ", "DIST_VERSION=" + buildinfo.Release + " "} {
+	out, err := exec.CommandContext(t.Context(), "env", "-u", "MAKEFLAGS", "-u", "VERSION", "make", "-C", "../..", "-n",
+		"build", "dist").CombinedOutput()
+	for _, want := range []string{"-X main.version=" + buildinfo.Release + " ",
+		"DIST_VERSION=" + buildinfo.Release + " "} {
 		if err != nil || !strings.Contains(string(out), want) {
 			t.Errorf("make does not use %q: %v\n%s", want, err, out)
 		}
 	}
-	if first := regexp.MustCompile(`(?m)^## (\S+)`).FindStringSubmatch(readFromRoot(t, "CHANGELOG.md")); first[1] != buildinfo.Release {
+
+	if first := regexp.MustCompile(`(?m)^## (\S+)`).
+		FindStringSubmatch(readFromRoot(t, "CHANGELOG.md")); first[1] != buildinfo.Release {
 		t.Errorf("the changelog begins with %s", first[1])
 	}
 	if !strings.Contains(readFromRoot(t, "docs/reference/compatibility.md"), "\n| "+buildinfo.Release+" |") {

@@ -7,8 +7,8 @@ import (
 	"github.com/ackproxy/ackproxy/internal/util/backoff"
 )
 
-// ownAccess returns the options for ackproxy's own access to the upstream, or nil.
-func (a *App) ownAccess() (options []kgo.Opt) {
+// upstreamClientOptions returns the options for ackproxy's own access to the upstream, or nil.
+func (a *App) upstreamClientOptions() (options []kgo.Opt) {
 	if c := a.config.UpstreamAccess(); c != nil {
 		cluster := kafkaclient.WithBackoff(*c, new(backoff.Urgency))
 		options, _ = cluster.Options("ackproxy-page") // the policy or sink with these settings reports the error
@@ -17,7 +17,7 @@ func (a *App) ownAccess() (options []kgo.Opt) {
 }
 
 func (a *App) confirmedGroups() (names []string) {
-	for _, g := range a.census.Groups() {
+	for _, g := range a.groupLister.Groups() {
 		names = append(names, g.Name)
 	}
 	return names

@@ -15,8 +15,15 @@ func TestPageUsesOnlyAnAccessToTheUpstream(t *testing.T) {
 	}
 	const elsewhere = `{"cluster": {"bootstrap": ["other:9092"], "sasl": {"mechanism": "PLAIN", "username": "letters", "password_file": "p"}}}`
 	topicOn := func(bootstrap ...string) []audit.Sink {
-		return []audit.Sink{{Type: audit.Kafka, Topic: "a", Cluster: &audit.Cluster{Bootstrap: bootstrap, SASL: &kafkaclient.SASL{Username: "audit"}}}}
+		return []audit.Sink{
+			{
+				Type:    audit.Kafka,
+				Topic:   "a",
+				Cluster: &audit.Cluster{Bootstrap: bootstrap, SASL: &kafkaclient.SASL{Username: "audit"}},
+			},
+		}
 	}
+
 	for name, c := range map[string]struct {
 		policies []config.Policy
 		sinks    []audit.Sink
@@ -28,7 +35,7 @@ func TestPageUsesOnlyAnAccessToTheUpstream(t *testing.T) {
 		"those, and an audit topic": {policies: letters(elsewhere), sinks: topicOn(), want: "audit"},
 		"an audit cluster":          {sinks: topicOn("other:9092"), want: "no access"},
 	} {
-		a := &App{config: Embedded([]string{"kafka:9092"}, nil)}
+		a := &App{config: EmbeddedConfig([]string{"kafka:9092"}, nil)}
 		a.config.Policies, a.config.Audit.Sinks = c.policies, c.sinks
 		got := "no access"
 		if cluster := a.config.UpstreamAccess(); cluster != nil {

@@ -32,26 +32,45 @@ type AdminServer struct {
 // newAdminServer returns a server for ln. It handles no request until Serve is called.
 func newAdminServer(ln net.Listener, a *App) *AdminServer {
 	mux := http.NewServeMux()
-	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) { answerProbe(w, a.watchdog.Err()) })
+	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) {
+		writeProbeResponse(w, a.watchdog.Err())
+	})
 	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) {
 		err := errors.Join(a.server.Ready(), a.pluginsReady(), a.watchdog.Err())
 		if a.draining.Load() {
 			err = errors.New("draining")
 		}
-		answerProbe(w, err)
+		writeProbeResponse(w, err)
 	})
-	mux.Handle("GET /metrics", promhttp.HandlerFor(prometheus.GathererFunc(a.gather), promhttp.HandlerOpts{MaxRequestsInFlight: 4}))
-	open := func(ctx context.Context) source.Source { return source.Follow(ctx, a.logs[0].to.Follow()) }
-	access := &live.Access{Options: a.ownAccess, Groups: a.confirmedGroups, OmitAddresses: !a.config.Audit.ClientAddresses}
+
+	mux.Handle("GET /metrics",
+		promhttp.HandlerFor(prometheus.GathererFunc(a.gatherMetrics), promhttp.HandlerOpts{MaxRequestsInFlight: 4}))
+	open := func(ctx context.Context) source.Source { return source.Follow(ctx, a.localLogs[0].auditor.Follow()) }
+	access := &live.Access{
+		Options:       a.upstreamClientOptions,
+		Groups:        a.confirmedGroups,
+		OmitAddresses: !a.config.Audit.ClientAddresses,
+	}
+
 	target := remedy.Target{Program: a.options.Program, Flags: adminFlags(ln.Addr())}
-	page := live.New(live.Config{Open: open, About: a.about, Notes: a.notes, Roster: a.roster, Access: access, Target: target})
+	page := live.New(live.Config{
+		Open:   open,
+		About:  a.describeForWebUI,
+		Notes:  a.webUINotes,
+		Roster: a.localRoster,
+		Access: access,
+		Target: target,
+	})
+
 	page.Routes(mux, a.config.Admin.ReadableFrom == config.Anywhere)
-	mux.HandleFunc("GET /sinks", onlyLocal(a.serveSinks))
-	mux.HandleFunc("GET /rule-files", onlyLocal(a.serveRuleFiles))
+	mux.HandleFunc("GET /sinks", requireLocalClient(a.serveSinks))
+	mux.HandleFunc("GET /rule-files", requireLocalClient(a.serveRuleFiles))
 	a.serveChaos(mux)
-	servePprof(mux)
+	addPprofRoutes(mux)
 	server := NewHTTPServer(AcceptProxyHeaders(ln, a.config.Listen.ProxyProtocol.Prefixes()), mux)
-	server.http.ErrorLog = log.New(a.log.With().Str(zerolog.LevelFieldName, "warn").Logger(), "", 0) // the default waits for standard error
+
+	// the default waits for standard error
+	server.http.ErrorLog = log.New(a.log.With().Str(zerolog.LevelFieldName, "warn").Logger(), "", 0)
 	return server
 }
 
@@ -67,8 +86,8 @@ func adminFlags(address net.Addr) []string {
 	return []string{"--admin", address.String()}
 }
 
-// onlyLocal lets only users of this machine call next, whatever admin.readable_from says.
-func onlyLocal(next http.HandlerFunc) http.HandlerFunc {
+// requireLocalClient lets only users of this machine call next, whatever admin.readable_from says.
+func requireLocalClient(next http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		if !live.IsLocal(r) {
 			http.Error(w, "only users of the proxy's machine can use this, and no setting changes that: "+
@@ -79,7 +98,7 @@ func onlyLocal(next http.HandlerFunc) http.HandlerFunc {
 	}
 }
 
-func answerProbe(w http.ResponseWriter, err error) {
+func writeProbeResponse(w http.ResponseWriter, err error) {
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusServiceUnavailable)
 		return
@@ -99,33 +118,45 @@ func NewHTTPServer(ln net.Listener, h http.Handler) *AdminServer {
 	}}
 }
 
-// notes returns problems that no event of the audit log shows: a proxy that is not ready, dead letters that wait in a spool, and faults
-// that were armed before the oldest remembered event.
-func (a *App) notes() []live.Note {
+// webUINotes returns problems that no event of the audit log shows: a proxy that is not ready, dead letters that wait
+// in a spool, and faults that were armed before the oldest remembered event.
+func (a *App) webUINotes() []live.Note {
 	all := a.chaosNotes()
 	if err := errors.Join(a.server.Ready(), a.pluginsReady()); err != nil && !a.draining.Load() {
 		all = append(all, live.Note{Kind: "not_ready", Text: "This proxy is not ready: " + err.Error()})
 	}
-	for _, p := range a.letters {
+
+	for _, p := range a.dlqPolicies {
 		bytes, age, refused := p.Waiting()
 		if refused > 0 {
 			all = append(all, live.Note{Kind: "dead_letters_refused", Policy: p.Name(), Records: int64(refused)})
 		}
+
 		if age > 0 {
-			all = append(all, live.Note{Kind: "dead_letters_waiting", Policy: p.Name(), Bytes: bytes, Time: time.Now().Add(-age).UnixMilli()})
+			all = append(all, live.Note{
+				Kind:   "dead_letters_waiting",
+				Policy: p.Name(),
+				Bytes:  bytes,
+				Time:   time.Now().Add(-age).UnixMilli(),
+			})
 		}
 	}
+
 	return all
 }
 
-// about describes this proxy for the live page.
-func (a *App) about() live.About {
+// describeForWebUI describes this proxy for the live page.
+func (a *App) describeForWebUI() live.About {
 	var upstream []string
 	for _, u := range a.config.Upstream.Bootstrap {
 		upstream = append(upstream, string(u))
 	}
-	return live.About{Cluster: cmp.Or(a.options.Cluster, strings.Join(upstream, ", ")),
-		Brokers: len(a.server.Listeners()) - 1, Version: buildinfo.ReadVersion().Version, Bootstrap: a.server.Addr()}
+	return live.About{
+		Cluster:   cmp.Or(a.options.Cluster, strings.Join(upstream, ", ")),
+		Brokers:   len(a.server.Listeners()) - 1,
+		Version:   buildinfo.ReadVersion().Version,
+		Bootstrap: a.server.Addr(),
+	}
 }
 
 // Serve serves until Close is called, and then returns nil.

@@ -11,8 +11,9 @@ import (
 
 func init() { proxyproto.V1AcceptIPv4InTCP6 = true }
 
-// AcceptProxyHeaders lets connections from the networks of load balancers begin with a PROXY header. Some load balancers
-// send one with their health checks too. Kubelet and Prometheus, which may be in the same networks, send none.
+// AcceptProxyHeaders lets connections from the networks of load balancers begin with a PROXY header. Some load
+// balancers send one with their health checks too. Kubelet and Prometheus, which may be in the same networks, send
+// none.
 func AcceptProxyHeaders(ln net.Listener, balancers []netip.Prefix) net.Listener {
 	if len(balancers) == 0 {
 		return ln

@@ -21,7 +21,7 @@ const KillFile = "chaos.off"
 type chaosSwitch = *chaos.Switch
 
 // allowChaos creates the switch for fault injection if --allow-chaos is set.
-func (a *App) allowChaos(all *policies) (err error) {
+func (a *App) allowChaos(all *policySet) (err error) {
 	if !a.config.Chaos.Allowed {
 		return nil
 	}
@@ -30,42 +30,58 @@ func (a *App) allowChaos(all *policies) (err error) {
 			return err
 		}
 	}
+
 	protect, err := chaos.ParseProtect(a.config.Chaos.Protect)
 	if err != nil {
 		return err
 	}
-	a.chaos = &chaos.Switch{Chain: all.chain, Protect: protect, Changed: a.chaosChanged,
-		TopicName: func(id codec.UUID) (string, bool) { return a.server.TopicName(id) }}
+
+	a.chaos = &chaos.Switch{
+		Chain:     all.chain,
+		Protect:   protect,
+		Changed:   a.auditChaosChange,
+		TopicName: func(id codec.UUID) (string, bool) { return a.server.TopicName(id) },
+	}
+
 	if !a.options.ForTests {
 		a.chaos.Kill = filepath.Join(a.config.State.Dir, KillFile)
 	}
-	a.log.Warn().Strs("protected", a.config.Chaos.Protect).Str("off", a.chaos.Kill).Msg("users of this machine can inject faults (--allow-chaos)")
+
+	a.log.Warn().Strs("protected", a.config.Chaos.Protect).Str("off", a.chaos.Kill).
+		Msg("users of this machine can inject faults (--allow-chaos)")
 	return a.chaos.Register(a.Metrics)
 }
 
-// chaosChanged logs and audits that a scenario was armed or has ended.
-func (a *App) chaosChanged(s chaos.Status) {
+// auditChaosChange logs and audits that a scenario was armed or has ended.
+func (a *App) auditChaosChange(s chaos.Status) {
 	kind := "chaos_off"
 	left := s.Left.Round(time.Second)
 	if s.Armed {
 		kind = "chaos_armed"
 	}
-	a.log.Warn().Str("scenario", s.Name).Str("for", left.String()).Bool("dry_run", s.DryRun).Str("ended", s.Ended).Msg(kind)
-	fields := []audit.Field{{Name: "scenario", Value: s.Name}, {Name: "dry_run", Value: s.DryRun}, {Name: "rules", Value: s.Rules}}
+
+	a.log.Warn().Str("scenario", s.Name).Str("for", left.String()).Bool("dry_run", s.DryRun).
+		Str("ended", s.Ended).Msg(kind)
+	fields := []audit.Field{
+		{Name: "scenario", Value: s.Name},
+		{Name: "dry_run", Value: s.DryRun},
+		{Name: "rules", Value: s.Rules},
+	}
 	if s.Armed {
 		fields = append(fields, audit.Field{Name: "for_ms", Value: s.LeftMs})
 	} else {
 		fields = append(fields, audit.Field{Name: "ended", Value: s.Ended})
 	}
+
 	for _, l := range a.allLogs {
 		l.Control(kind, fields...)
 	}
 }
 
 // ChaosOff ends the armed scenario, if there is one.
-func (a *App) ChaosOff(why string) {
+func (a *App) ChaosOff(reason string) {
 	if a.chaos != nil {
-		a.chaos.Off(why)
+		a.chaos.Off(reason)
 	}
 }
 

@@ -12,7 +12,7 @@ import (
 
 type chaosSwitch = struct{}
 
-func (a *App) allowChaos(*policies) error { return nil }
+func (a *App) allowChaos(*policySet) error { return nil }
 
 // ChaosOff does nothing.
 func (a *App) ChaosOff(string) {}

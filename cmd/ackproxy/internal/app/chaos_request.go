@@ -32,11 +32,12 @@ type ArmRequest struct {
 	Times    int      `json:"times"`
 	DryRun   bool     `json:"dry_run"`
 
-	// These ask for the proxy's defaults. The command cannot leave out Ratio and Times, because older proxies need them.
+	// These ask for the proxy's defaults. The command cannot leave out Ratio and Times, because older proxies need
+	// them.
 	RatioUnset bool `json:"ratio_unset,omitempty"`
 	TimesUnset bool `json:"times_unset,omitempty"`
 
-	everyone bool // rules need no target
+	allowsNoTarget bool // rules need no target
 }
 
 // Check validates all of the request but its faults.
@@ -49,20 +50,21 @@ func (r *ArmRequest) Check() error {
 		return errors.New("--ratio: write more than 0 and at most 1")
 	case r.Times < 1:
 		return errors.New("--times: write 1 or more")
-	case r.everyone && slices.Contains(slices.Concat(r.Groups, r.Topics), ""):
+	case r.allowsNoTarget && slices.Contains(slices.Concat(r.Groups, r.Topics), ""):
 		return errors.New("--group, --topic: a name is empty")
 	case r.Error != "" && r.Scenario != "":
 		return errors.New("write a scenario or --error, but not both")
 	case r.Phase != "" && (r.Error == "" || !isKnownPhase):
 		return errors.New("--phase: write request or response, and only with --error")
 	}
+
 	return nil
 }
 
 // Narrow limits the scenario to the groups and topics of the request, and reports rules that would affect every client.
 func (r *ArmRequest) Narrow(s *chaos.Scenario, m *settings.Mistakes) {
 	s.Narrow(r.Groups, r.Topics)
-	if r.everyone {
+	if r.allowsNoTarget {
 		for i := range s.Rules {
 			s.Rules[i].Match.Everything = true
 		}
@@ -70,8 +72,8 @@ func (r *ArmRequest) Narrow(s *chaos.Scenario, m *settings.Mistakes) {
 	s.CheckScope(m)
 }
 
-// errorPlaces has the rules that UseError tries, in order.
-var errorPlaces = []struct{ match, phase, key string }{
+// errorInjectionPoints has the rules that UseError tries, in order.
+var errorInjectionPoints = []struct{ match, phase, key string }{
 	{"", "request", "error"},
 	{"acknowledgements: some", "request", "top_level_error"},
 	{"", "response", "error"},
@@ -89,33 +91,39 @@ func (r *ArmRequest) UseError() (warnings []string, err error) {
 	if err := new(chaos.ErrorCode).UnmarshalText([]byte(r.Error)); err != nil {
 		return nil, fmt.Errorf("--error: %w", err)
 	}
-	if len(r.Groups)+len(r.Topics) == 0 && !r.everyone {
+	if len(r.Groups)+len(r.Topics) == 0 && !r.allowsNoTarget {
 		return nil, errors.New("--error needs a target: add --group or --topic")
 	}
+
 	problem := "brokers do not send it to share consumers or to Produce (a scenario file can name other APIs, or force it)"
 	fitsAcknowledgement := false
-	for _, place := range errorPlaces {
-		text := fmt.Sprintf("rules: [{name: error, match: {%s}, phase: %s, do: {%s: %q}}]", place.match, place.phase, place.key, r.Error)
+	for _, place := range errorInjectionPoints {
+		text := fmt.Sprintf("rules: [{name: error, match: {%s}, phase: %s, do: {%s: %q}}]",
+			place.match, place.phase, place.key, r.Error)
 		s, m := chaos.Parse([]byte(text))
 		if len(m.All) > 0 {
 			continue
 		}
+
 		apis := s.Rules[0].Match.API
 		if apis != nil && fitsAcknowledgement {
 			break
 		}
+
 		fitsAcknowledgement = apis == nil
 		r.Narrow(s, m)
 		switch {
 		case r.Phase != "" && r.Phase != place.phase:
-			problem = "brokers send it in the phase " + place.phase + " (leave out --phase, or write another error, such as UNKNOWN_SERVER_ERROR)"
+			problem = "brokers send it in the phase " + place.phase +
+				" (leave out --phase, or write another error, such as UNKNOWN_SERVER_ERROR)"
 		case len(r.Topics) > 0 && slices.Contains(apis, chaos.ShareGroupHeartbeat):
 			problem = "share consumers get it with a heartbeat, which has no topic (write --group without --topic)"
 		case len(m.All) > 0:
 			problem = fmt.Sprintf("%s (%s)", m.All[0].Problem, m.All[0].Hint)
 		default:
 			if !fitsAcknowledgement {
-				warnings = []string{fmt.Sprintf("brokers never return %s for an acknowledgement, so it is injected into %s", r.Error, apis[0])}
+				warnings = []string{fmt.Sprintf(
+					"brokers never return %s for an acknowledgement, so it is injected into %s", r.Error, apis[0])}
 			}
 			r.Name = cmp.Or(r.Name, "error "+strings.ToUpper(r.Error))
 			r.Scenario = text
@@ -124,5 +132,6 @@ func (r *ArmRequest) UseError() (warnings []string, err error) {
 			return warnings, nil
 		}
 	}
+
 	return nil, fmt.Errorf("--error %s: %s", r.Error, problem)
 }

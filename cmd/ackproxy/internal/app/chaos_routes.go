@@ -26,18 +26,24 @@ func (a *App) serveChaos(mux *http.ServeMux) {
 	if !a.config.Chaos.Allowed {
 		return
 	}
-	mux.HandleFunc("GET /chaos", onlyLocal(a.chaosStatus))
-	mux.HandleFunc("GET /chaos/struck", onlyLocal(a.awaitFault))
+
+	mux.HandleFunc("GET /chaos", requireLocalClient(a.serveChaosStatus))
+	mux.HandleFunc("GET /chaos/struck", requireLocalClient(a.awaitFault))
 	var times atomic.Int64
-	mux.HandleFunc("POST /chaos", onlyLocal(fromPrograms(func(w http.ResponseWriter, r *http.Request) { a.armChaos(w, r, &times) })))
-	mux.HandleFunc("POST /chaos/off", onlyLocal(fromPrograms(func(w http.ResponseWriter, r *http.Request) {
-		a.ChaosOff("chaos off was called")
-		a.chaosStatus(w, r)
-	})))
+	mux.HandleFunc("POST /chaos",
+		requireLocalClient(requireJSONContentType(func(w http.ResponseWriter, r *http.Request) {
+			a.armChaos(w, r, &times)
+		})))
+
+	mux.HandleFunc("POST /chaos/off",
+		requireLocalClient(requireJSONContentType(func(w http.ResponseWriter, r *http.Request) {
+			a.ChaosOff("chaos off was called")
+			a.serveChaosStatus(w, r)
+		})))
 }
 
-// fromPrograms refuses requests that a web page can send without a preflight request of the browser.
-func fromPrograms(next http.HandlerFunc) http.HandlerFunc {
+// requireJSONContentType refuses requests that a web page can send without a preflight request of the browser.
+func requireJSONContentType(next http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		if kind, _, _ := mime.ParseMediaType(r.Header.Get("Content-Type")); kind != "application/json" {
 			http.Error(w, "send Content-Type: application/json", http.StatusUnsupportedMediaType)
@@ -47,29 +53,31 @@ func fromPrograms(next http.HandlerFunc) http.HandlerFunc {
 	}
 }
 
-func (a *App) chaosStatus(w http.ResponseWriter, _ *http.Request) {
-	writeStatus(w, a.chaos.Status())
+func (a *App) serveChaosStatus(w http.ResponseWriter, _ *http.Request) {
+	writeChaosStatus(w, a.chaos.Status())
 }
 
-func writeStatus(w http.ResponseWriter, s chaos.Status) {
+func writeChaosStatus(w http.ResponseWriter, s chaos.Status) {
 	w.Header().Set("Content-Type", "application/json")
 	_ = term.WriteJSON(w, s)
 }
 
-// fieldNames turns the flags in a message into the fields of an ArmRequest.
-var fieldNames = strings.NewReplacer("--for", "seconds", "--group", "groups", "--topic", "topics", "--", "")
+// flagsToFieldNames turns the flags in a message into the fields of an ArmRequest.
+var flagsToFieldNames = strings.NewReplacer("--for", "seconds", "--group", "groups", "--topic", "topics", "--", "")
 
 // readArmRequest returns a checked request that has the text of its scenario.
 func (a *App) readArmRequest(body io.Reader) (in ArmRequest, warnings []string, err error) {
 	decoder := json.NewDecoder(body)
 	defaults := ArmRequest{Ratio: DefaultRatio, Times: DefaultTimes}
 	if a.options.ForTests {
-		defaults = ArmRequest{Seconds: chaos.Longest.Seconds(), Ratio: 1, Times: math.MaxInt, everyone: true}
+		defaults = ArmRequest{Seconds: chaos.Longest.Seconds(), Ratio: 1, Times: math.MaxInt, allowsNoTarget: true}
 		decoder.DisallowUnknownFields()
 	}
+
 	in = defaults
 	if err := decoder.Decode(&in); err != nil {
-		return in, nil, fmt.Errorf(`%w (write JSON such as {"error": "INVALID_RECORD_STATE", "groups": ["orders"], "times": 1, "seconds": 60}; other faults go into "scenario")`, err)
+		return in, nil,
+			fmt.Errorf(`%w (write JSON such as {"error": "INVALID_RECORD_STATE", "groups": ["orders"], "times": 1, "seconds": 60}; other faults go into "scenario")`, err)
 	}
 	if in.RatioUnset {
 		in.Ratio = defaults.Ratio
@@ -77,6 +85,7 @@ func (a *App) readArmRequest(body io.Reader) (in ArmRequest, warnings []string, 
 	if in.TimesUnset {
 		in.Times = defaults.Times
 	}
+
 	if text, ok := chaos.Preset(in.Scenario); ok {
 		in.Name = cmp.Or(in.Name, in.Scenario)
 		in.Scenario = string(text)
@@ -84,6 +93,7 @@ func (a *App) readArmRequest(body io.Reader) (in ArmRequest, warnings []string, 
 		nearest, _ := settings.Closest(in.Scenario, chaos.Presets())
 		return in, nil, fmt.Errorf("there is no scenario %.100q (the nearest is %s)", in.Scenario, nearest)
 	}
+
 	err = in.Check()
 	if err == nil && in.Error != "" {
 		warnings, err = in.UseError()
@@ -95,9 +105,10 @@ func (a *App) readArmRequest(body io.Reader) (in ArmRequest, warnings []string, 
 func (a *App) armChaos(w http.ResponseWriter, r *http.Request, times *atomic.Int64) {
 	in, warnings, err := a.readArmRequest(http.MaxBytesReader(w, r.Body, 1<<20))
 	if err != nil {
-		http.Error(w, fieldNames.Replace(err.Error()), http.StatusBadRequest)
+		http.Error(w, flagsToFieldNames.Replace(err.Error()), http.StatusBadRequest)
 		return
 	}
+
 	s, m := chaos.Parse([]byte(in.Scenario))
 	in.Narrow(s, m)
 	if m.Err() != nil {
@@ -108,32 +119,42 @@ func (a *App) armChaos(w http.ResponseWriter, r *http.Request, times *atomic.Int
 		http.Error(w, "ackproxy is shutting down, and accepts no new faults", http.StatusConflict)
 		return
 	}
+
 	before := a.chaos.Status()
 	unfinished := func(c chaos.Count) bool { return int64(c.Struck) < times.Load() || c.Delaying }
 	if a.options.ForTests && before.Armed && !slices.ContainsFunc(before.Rules, unfinished) {
 		a.ChaosOff("its faults are used up")
 	}
-	terms := chaos.Terms{For: time.Duration(in.Seconds * float64(time.Second)), Limits: chaos.Limits{Ratio: in.Ratio, Times: in.Times}, DryRun: in.DryRun}
+
+	terms := chaos.Terms{
+		For:    time.Duration(in.Seconds * float64(time.Second)),
+		Limits: chaos.Limits{Ratio: in.Ratio, Times: in.Times},
+		DryRun: in.DryRun,
+	}
 	if err := a.chaos.Arm(cmp.Or(in.Name, "unnamed"), s, terms); err != nil {
 		http.Error(w, err.Error(), http.StatusConflict)
 		return
 	}
+
 	times.Store(int64(in.Times))
 	if a.draining.Load() { // the stop may have disarmed since the check above
 		a.ChaosOff("ackproxy stops")
 	}
+
 	status := a.chaos.Status()
 	status.Warnings = append(warnings, status.Warnings...)
-	writeStatus(w, status)
+	writeChaosStatus(w, status)
 }
 
-// awaitFault responds once each rule of the armed scenario has injected a fault. Anything else is an HTTP error, so that a test cannot overlook it.
+// awaitFault responds once each rule of the armed scenario has injected a fault. Anything else is an HTTP error, so
+// that a test cannot overlook it.
 func (a *App) awaitFault(w http.ResponseWriter, r *http.Request) {
 	wait, err := settings.ParseDuration(cmp.Or(r.FormValue("wait"), "0s"))
 	if err != nil || wait < 0 || wait > chaos.Longest {
 		http.Error(w, "wait: write a time such as 30s, at most 1h", http.StatusBadRequest)
 		return
 	}
+
 	for key := range r.Form {
 		isLatestScenario := key == "scenario" && r.FormValue(key) == "latest"
 		if key != "wait" && key != "rule" && !isLatestScenario {
@@ -141,47 +162,56 @@ func (a *App) awaitFault(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 	}
+
 	deadline := time.Now().Add(wait)
 	control := http.NewResponseController(w) // the wait may be longer than the server's timeouts
 	_ = control.SetReadDeadline(time.Time{})
 	_ = control.SetWriteDeadline(deadline.Add(time.Minute))
+
 	for r.Context().Err() == nil {
 		s := a.chaos.Status()
-		missing := missingFaults(s.Rules, r.FormValue("rule"))
+		missing := describeMissingFaults(s.Rules, r.FormValue("rule"))
 		switch {
-		case !s.Armed && (s.Rules == nil || r.FormValue("scenario") != "latest"): // the faults may be those of an earlier test
+		case !s.Armed && (s.Rules == nil || r.FormValue("scenario") != "latest"):
+			// the faults may be those of an earlier test
 			http.Error(w, strings.TrimSuffix("nothing is armed: "+s.Ended, ": "), http.StatusConflict)
 		case s.DryRun:
 			http.Error(w, "no fault was injected: the scenario is a dry run", http.StatusConflict)
 		case missing == "":
-			writeStatus(w, s)
+			writeChaosStatus(w, s)
 		case s.Armed && time.Now().Before(deadline):
 			time.Sleep(20 * time.Millisecond)
 			continue
 		default:
 			http.Error(w, missing, http.StatusConflict)
 		}
+
 		return
 	}
+
 	http.Error(w, "the request was cancelled", http.StatusServiceUnavailable)
 }
 
-// missingFaults explains the rules that have not injected their fault in full. If onlyRule is not empty, it names the one rule that counts.
-func missingFaults(rules []chaos.Count, only string) string {
-	if only != "" && !slices.ContainsFunc(rules, func(c chaos.Count) bool { return c.Rule == only }) {
+// describeMissingFaults explains the rules that have not injected their fault in full. If onlyRule is not empty, it
+// names the one rule that counts.
+func describeMissingFaults(rules []chaos.Count, onlyRule string) string {
+	if onlyRule != "" && !slices.ContainsFunc(rules, func(c chaos.Count) bool { return c.Rule == onlyRule }) {
 		return "the scenario has no such rule"
 	}
+
 	title := "no fault was injected"
 	reasons := ""
 	for _, c := range rules {
 		if c.Struck > 0 {
 			title = "not every fault was injected in full"
 		}
-		if c.Struck <= c.Shortened && cmp.Or(only, c.Rule) == c.Rule {
-			why := cmp.Or(c.WhyNone, "each delay was cut to half of the remaining lock (use a longer lock, as with --lock, or the fault hold)")
-			reasons += "\n" + term.Visible(fmt.Sprintf("rule %s (%s): %s", c.Rule, c.Hits, why))
+		if c.Struck <= c.Shortened && cmp.Or(onlyRule, c.Rule) == c.Rule {
+			reason := cmp.Or(c.WhyNone,
+				"each delay was cut to half of the remaining lock (use a longer lock, as with --lock, or the fault hold)")
+			reasons += "\n" + term.Visible(fmt.Sprintf("rule %s (%s): %s", c.Rule, c.Hits, reason))
 		}
 	}
+
 	if reasons == "" && rules != nil {
 		return ""
 	}

@@ -8,10 +8,15 @@ import (
 	"github.com/ackproxy/ackproxy/policy/dlq"
 )
 
-// newLimits returns the delivery limits for all parts of a process.
-func (a *App) newLimits() *policy.DeliveryLimits {
+// newDeliveryLimits returns the delivery limits for all parts of a process.
+func (a *App) newDeliveryLimits() *policy.DeliveryLimits {
 	c := &a.config
-	limits := &policy.DeliveryLimits{Broker: a.brokerLimit, Groups: c.Audit.DeliveryLimits, Default: c.Audit.DeliveryLimit}
+	limits := &policy.DeliveryLimits{
+		Broker:  a.brokerDeliveryLimit,
+		Groups:  c.Audit.DeliveryLimits,
+		Default: c.Audit.DeliveryLimit,
+	}
+
 	for _, p := range c.Policies {
 		if p.Implementation() != "dlq" || limits.Default != policy.DefaultDeliveryLimit {
 			continue
@@ -23,10 +28,10 @@ func (a *App) newLimits() *policy.DeliveryLimits {
 	return limits
 }
 
-// brokerLimit returns the delivery limit that a dead-letter policy has read from the brokers. Only policies have
-// credentials for that.
-func (a *App) brokerLimit(group string) (limit int, known bool) {
-	for _, p := range a.letters {
+// brokerDeliveryLimit returns the delivery limit that a dead-letter policy has read from the brokers. Only policies
+// have credentials for that.
+func (a *App) brokerDeliveryLimit(group string) (limit int, known bool) {
+	for _, p := range a.dlqPolicies {
 		if limit, known := p.DeliveryLimit(group); known {
 			return limit, true
 		}
@@ -36,7 +41,7 @@ func (a *App) brokerLimit(group string) (limit int, known bool) {
 
 // deliveryLimit returns the limit of a group that has received records. It may wait briefly for the brokers.
 func (a *App) deliveryLimit(ctx context.Context, group string) policy.DeliveryLimit {
-	for _, p := range a.letters {
+	for _, p := range a.dlqPolicies {
 		if builtin, ok := p.(*dlq.Policy); ok { // a stock plugin reports limits by itself
 			builtin.AwaitSettings(ctx, group)
 		}
@@ -48,11 +53,11 @@ func (a *App) deliveryLimit(ctx context.Context, group string) policy.DeliveryLi
 // before the logs are open.
 type deadLetterReports struct {
 	mu    sync.Mutex
-	logs  []openLog
+	logs  []runningLog
 	early []policy.DeadLetterReport
 }
 
-func (d *deadLetterReports) add(r policy.DeadLetterReport) {
+func (d *deadLetterReports) forwardOrBuffer(r policy.DeadLetterReport) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.logs == nil {
@@ -63,14 +68,14 @@ func (d *deadLetterReports) add(r policy.DeadLetterReport) {
 	}
 }
 
-// connect sends all earlier and later reports to the logs.
-func (d *deadLetterReports) connect(logs []openLog) {
+// attachLogs sends all earlier and later reports to the logs.
+func (d *deadLetterReports) attachLogs(logs []runningLog) {
 	d.mu.Lock()
 	early := d.early
 	d.logs = logs
 	d.early = nil
 	d.mu.Unlock()
 	for _, r := range early {
-		d.add(r)
+		d.forwardOrBuffer(r)
 	}
 }

@@ -15,23 +15,35 @@ import (
 	"github.com/ackproxy/ackproxy/policy/endpoints"
 )
 
-// warnEndpoints warns about rules that tell clients an address where the proxy does not listen, or not on all their connections.
+// warnEndpoints warns about rules that tell clients an address where the proxy does not listen, or not on all their
+// connections.
 func warnEndpoints(p *config.Policy, c *config.Config) error {
 	parsed, _ := settings.ReadOptional[endpoints.Config](p.Config) // checkEndpoints has reported the mistakes
 	var all []error
 	for i, r := range parsed.Rules {
 		if dependsOnListener(r.Match.Listener) {
-			all = append(all, &policy.ConfigError{Key: fmt.Sprintf("rules[%d].match.listener", i),
-				Problem: "a client requests metadata on all listeners, and the other listeners do not give it this rule's addresses", Hint: "remove listener, and match by client, principal or client_id"})
+			all = append(all, &policy.ConfigError{
+				Key:     fmt.Sprintf("rules[%d].match.listener", i),
+				Problem: "a client requests metadata on all listeners, and the other listeners do not give it this rule's addresses",
+				Hint:    "remove listener, and match by client, principal or client_id",
+			})
 		}
+
 		if c.Listen.Mode == config.ModeSNI {
-			all = append(all, &policy.ConfigError{Key: fmt.Sprintf("rules[%d]", i), Problem: "the mode sni refuses every name but broker-ID." + string(c.Listen.SNI.Domain),
-				Hint: "a rule may change only the port, or lead to another proxy"})
-		} else if told := unservedAddress(r, c); told != "" {
-			all = append(all, &policy.ConfigError{Key: fmt.Sprintf("rules[%d]", i), Problem: "clients are told " + told + ", where the proxy does not listen",
-				Hint: "that is right only if a hosts file, NAT or a load balancer leads from there to a proxy"})
+			all = append(all, &policy.ConfigError{
+				Key:     fmt.Sprintf("rules[%d]", i),
+				Problem: "the mode sni refuses every name but broker-ID." + string(c.Listen.SNI.Domain),
+				Hint:    "a rule may change only the port, or lead to another proxy",
+			})
+		} else if advertised := unservedAddress(r, c); advertised != "" {
+			all = append(all, &policy.ConfigError{
+				Key:     fmt.Sprintf("rules[%d]", i),
+				Problem: "clients are told " + advertised + ", where the proxy does not listen",
+				Hint:    "that is right only if a hosts file, NAT or a load balancer leads from there to a proxy",
+			})
 		}
 	}
+
 	return errors.Join(all...)
 }
 
@@ -43,13 +55,14 @@ func dependsOnListener(patterns []endpoints.Pattern) bool {
 	return patterns != nil && !(covers("bootstrap") && covers("broker-*"))
 }
 
-// ownNames reports whether a rule tells clients the brokers' own host names. Kerberos needs that, and the clients then
-// resolve these names to the proxy.
-func ownNames(r endpoints.Rule, up *config.Upstream) bool {
+// advertisesBrokerHostNames reports whether a rule tells clients the brokers' own host names. Kerberos needs that, and
+// the clients then resolve these names to the proxy.
+func advertisesBrokerHostNames(r endpoints.Rule, up *config.Upstream) bool {
 	nodes := up.Client().Nodes
 	for id, address := range nodes {
 		host, _, _ := net.SplitHostPort(address)
-		if !strings.EqualFold(host, strings.ReplaceAll(r.Advertise, "{id}", fmt.Sprint(id))) || net.ParseIP(host) != nil {
+		if !strings.EqualFold(host, strings.ReplaceAll(r.Advertise, "{id}", fmt.Sprint(id))) ||
+			net.ParseIP(host) != nil {
 			return false
 		}
 	}
@@ -59,13 +72,15 @@ func ownNames(r endpoints.Rule, up *config.Upstream) bool {
 func unservedAddress(r endpoints.Rule, c *config.Config) string {
 	listen := &c.Listen
 	switch {
-	case r.Advertise != "" && !listen.MayServe(r.Advertise) && !ownNames(r, &c.Upstream):
+	case r.Advertise != "" && !listen.MayServe(r.Advertise) && !advertisesBrokerHostNames(r, &c.Upstream):
 		return "the host " + r.Advertise
 	case r.Ports.Base != 0 && int(r.Ports.Base) != int(listen.BrokerPorts.Base):
 		return fmt.Sprint("the ports from ", r.Ports.Base)
 	}
+
 	for _, id := range slices.Sorted(maps.Keys(r.Nodes)) {
-		if host, port, _ := net.SplitHostPort(r.Nodes[id]); !listen.MayServe(host) || port != strconv.Itoa(listen.BrokerPorts.Of(id)) {
+		if host, port, _ := net.SplitHostPort(r.Nodes[id]); !listen.MayServe(host) ||
+			port != strconv.Itoa(listen.BrokerPorts.PortOf(id)) {
 			return r.Nodes[id]
 		}
 	}

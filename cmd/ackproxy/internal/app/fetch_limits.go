@@ -14,15 +14,15 @@ type decider struct {
 
 // fetchHooks gives the proxy the rules for fetches, and lets it write its limits to the audit logs.
 func (a *App) fetchHooks() fetchlimit.Hooks {
-	hooks := fetchlimit.Hooks{DownPolicy: a.downPolicy, Report: a.auditLimit}
+	hooks := fetchlimit.Hooks{DownPolicy: a.firstPausingPolicy, Report: a.auditFetchLimit}
 	for _, p := range a.rules {
 		hooks.Rules = append(hooks.Rules, p)
 	}
 	return hooks
 }
 
-// downPolicy names the first policy that pauses all deliveries.
-func (a *App) downPolicy() string {
+// firstPausingPolicy names the first policy that pauses all deliveries.
+func (a *App) firstPausingPolicy() string {
 	for _, d := range a.deciders {
 		if d.pauses.Pauses() {
 			return d.name
@@ -31,9 +31,10 @@ func (a *App) downPolicy() string {
 	return ""
 }
 
-// auditLimit writes an event about a limit on fetches. The members come last, so that their names cannot crowd out the rest.
-func (a *App) auditLimit(kind string, c *event.Control) {
-	a.pauses.note(c)
+// auditFetchLimit writes an event about a limit on fetches. The members come last, so that their names cannot crowd out
+// the rest.
+func (a *App) auditFetchLimit(kind string, c *event.Control) {
+	a.pauses.applyLimitEvent(c)
 	fields := []audit.Field{{Name: "reason", Value: c.Reason}, {Name: "from", Value: c.From}}
 	if !c.To.IsZero() {
 		fields = append(fields, audit.Field{Name: "to", Value: c.To})

@@ -20,12 +20,12 @@ const (
 	logCloseWait = time.Second
 )
 
-// LogQueue keeps the reader of the log from blocking those who log, such as an event loop. It drops and counts the lines
-// that find no room. zerolog's diode cannot do this job: after a collision, it writes to standard error itself.
+// LogQueue keeps the reader of the log from blocking those who log, such as an event loop. It drops and counts the
+// lines that find no room. zerolog's diode cannot do this job: after a collision, it writes to standard error itself.
 type LogQueue struct {
 	Logger zerolog.Logger // writes to the queue
 
-	to      io.Writer
+	out     io.Writer
 	lines   chan []byte // nil ends the writing
 	bytes   atomic.Int64
 	dropped atomic.Uint64
@@ -34,14 +34,14 @@ type LogQueue struct {
 
 // NewLogQueue returns a queue in front of w. The caller must call Close.
 func NewLogQueue(w io.Writer, c config.Log) *LogQueue {
-	q := &LogQueue{to: w, lines: make(chan []byte, logQueueLines), done: make(chan struct{})}
+	q := &LogQueue{out: w, lines: make(chan []byte, logQueueLines), done: make(chan struct{})}
 	q.Logger = NewLogger(q, c)
-	go q.forward()
+	go q.writeQueuedLines()
 	return q
 }
 
 // Unwrap lets package term find the terminal.
-func (q *LogQueue) Unwrap() io.Writer { return q.to }
+func (q *LogQueue) Unwrap() io.Writer { return q.out }
 
 // Write queues one line. It never waits.
 func (q *LogQueue) Write(line []byte) (int, error) {
@@ -58,19 +58,20 @@ func (q *LogQueue) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-// forward writes each line with a call of its own, so that it does not mix with audit lines in a shared pipe.
-func (q *LogQueue) forward() {
+// writeQueuedLines writes each line with a call of its own, so that it does not mix with audit lines in a shared pipe.
+func (q *LogQueue) writeQueuedLines() {
 	defer close(q.done)
 	var reported uint64
 	for line := <-q.lines; line != nil; line = <-q.lines {
-		_, err := q.to.Write(line)
+		_, err := q.out.Write(line)
 		q.bytes.Add(-int64(len(line)))
 		if err != nil {
 			q.dropped.Add(1)
 			continue
 		}
 		if dropped := q.dropped.Load(); dropped > reported && len(q.lines) == 0 {
-			q.Logger.Error().Uint64("lines", dropped-reported).Msg("lines of this log were dropped, because standard error did not take them")
+			q.Logger.Error().Uint64("lines", dropped-reported).
+				Msg("lines of this log were dropped, because standard error did not take them")
 			reported = dropped
 		}
 	}
@@ -86,8 +87,8 @@ func (q *LogQueue) Close() {
 }
 
 // addDroppedMetric also works for a nil queue, which drops nothing.
-func (q *LogQueue) addDroppedMetric(add promauto.Factory) {
-	add.NewCounterFunc(prometheus.CounterOpts{
+func (q *LogQueue) addDroppedMetric(factory promauto.Factory) {
+	factory.NewCounterFunc(prometheus.CounterOpts{
 		Name: "ackproxy_log_lines_dropped_total",
 		Help: "Lines of ackproxy's own log that were dropped because standard error was blocked. The audit log is not affected.",
 	}, func() float64 {

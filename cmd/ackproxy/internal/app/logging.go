@@ -26,9 +26,15 @@ func init() { zerolog.TimeFieldFormat = "2006-01-02T15:04:05.000Z07:00" }
 // else.
 func NewLogger(w io.Writer, c config.Log) zerolog.Logger {
 	terminal := term.IsTerminal(w)
-	if c.Format == config.FormatText || c.Format == config.FormatAuto && terminal {
-		w = zerolog.ConsoleWriter{Out: w, NoColor: !terminal || os.Getenv("NO_COLOR") != "", TimeFormat: time.TimeOnly, FormatPrepare: quoteMessage}
+	if c.Format == config.FormatText || (c.Format == config.FormatAuto && terminal) {
+		w = zerolog.ConsoleWriter{
+			Out:           w,
+			NoColor:       !terminal || os.Getenv("NO_COLOR") != "",
+			TimeFormat:    time.TimeOnly,
+			FormatPrepare: quoteMessage,
+		}
 	}
+
 	level, err := zerolog.ParseLevel(string(c.Level))
 	if err != nil {
 		level = zerolog.InfoLevel // cannot happen, because package config checks the level
@@ -45,44 +51,54 @@ func quoteMessage(event map[string]any) error {
 	return nil
 }
 
-// Announce logs the listeners, and what the proxy does with the traffic.
-func (a *App) Announce() {
+// LogStartup logs the listeners, and what the proxy does with the traffic.
+func (a *App) LogStartup() {
 	for _, l := range a.server.Listeners() {
 		a.log.Info().Str("listener", l.Name).Str("address", l.Addr).Str("upstream", l.Upstream).
-			Msg(fmt.Sprintf("listening on %s for %s", l.Addr, leadsTo(l.Name)))
+			Msg(fmt.Sprintf("listening on %s for %s", l.Addr, describeListenerTarget(l.Name)))
 	}
+
 	if sni := a.config.Listen.ProxySNI(); sni != nil {
-		a.log.Info().Msg(fmt.Sprintf("all brokers share this port: clients bootstrap from %s, and brokers are advertised as broker-ID.%s", sni.BootstrapHost(), sni.Domain))
+		a.log.Info().Msg(fmt.Sprintf(
+			"all brokers share this port: clients bootstrap from %s, and brokers are advertised as broker-ID.%s",
+			sni.BootstrapHost(), sni.Domain))
 	}
 	if a.admin != nil {
-		a.log.Info().Str("listener", "admin").Str("address", a.admin.listener.Addr().String()).Str("events_for", a.config.Admin.ReadableFrom).
+		a.log.Info().Str("listener", "admin").Str("address", a.admin.listener.Addr().String()).
+			Str("events_for", a.config.Admin.ReadableFrom).
 			Msg("listening for the web UI, /livez, /readyz, /metrics and /events")
 	}
+
 	if t := a.config.Upstream.TLS; t.Enabled {
-		a.log.Info().Msg("connections to brokers use TLS; brokers see " + identity(&t))
+		a.log.Info().Msg("connections to brokers use TLS; brokers see " + describeUpstreamCertificate(&t))
 	}
+
 	for _, p := range a.config.Policies {
-		a.log.Info().Str("policy", p.Name).Str("program", cmp.Or(p.Plugin.Path, p.Implementation())).Msg("policy in use")
+		a.log.Info().Str("policy", p.Name).Str("program", cmp.Or(p.Plugin.Path, p.Implementation())).
+			Msg("policy in use")
 	}
-	a.announceHistory()
-	c := coverage(a.config)
+
+	a.logAuditRetention()
+	c := describeAPICoverage(a.config)
 	a.log.Info().Str("audited", c.audited).Str("armed", c.armed).Str("hidden", c.hidden).Str("passed", c.passed).
-		Str("version", buildinfo.ReadVersion().Version).Msg("Kafka APIs that this proxy audits, hides from clients or forwards unchanged")
+		Str("version", buildinfo.ReadVersion().Version).
+		Msg("Kafka APIs that this proxy audits, hides from clients or forwards unchanged")
 }
 
-// reportWaitingLetters names the spools that a stop leaves behind. A replica that is scaled down does not come back.
-func (a *App) reportWaitingLetters() {
-	fate := "keep the directory, and start ackproxy with it again"
+// logRemainingSpools names the spools that a stop leaves behind. A replica that is scaled down does not come back.
+func (a *App) logRemainingSpools() {
+	consequence := "keep the directory, and start ackproxy with it again"
 	if a.config.State.Ephemeral {
-		fate = "they are lost with the pod, unless only this container restarts"
+		consequence = "they are lost with the pod, unless only this container restarts"
 	}
 	for _, name := range dlq.Spools(a.config.State.Dir) {
-		a.log.Error().Str("policy", name).Str("spool", dlq.SpoolDir(a.config.State.Dir, name)).Msg("dead letters remain in the spool: " + fate)
+		a.log.Error().Str("policy", name).Str("spool", dlq.SpoolDir(a.config.State.Dir, name)).
+			Msg("dead letters remain in the spool: " + consequence)
 	}
 }
 
-// identity describes which certificate brokers see.
-func identity(t *config.UpstreamTLS) string {
+// describeUpstreamCertificate describes which certificate brokers see.
+func describeUpstreamCertificate(t *config.UpstreamTLS) string {
 	switch {
 	case t.Principals != "":
 		return "the certificate of each client's principal, from " + t.Principals
@@ -92,23 +108,25 @@ func identity(t *config.UpstreamTLS) string {
 	return "no client certificate"
 }
 
-func leadsTo(listener string) string {
+func describeListenerTarget(listener string) string {
 	if id, ok := strings.CutPrefix(listener, "broker-"); ok {
 		return "broker " + id
 	}
 	return "any bootstrap broker"
 }
 
-// seen describes which messages are audited, armed, hidden and passed.
-type seen struct{ audited, armed, hidden, passed string }
+// apiCoverage describes which messages are audited, armed, hidden and passed.
+type apiCoverage struct{ audited, armed, hidden, passed string }
 
-func coverage(c config.Config) seen {
+func describeAPICoverage(c config.Config) apiCoverage {
 	txn := c.Protocol.TxnShareAcknowledge
 	name := fmt.Sprintf("TxnShareAcknowledge as key %d", txn.APIKey)
-	s := seen{
-		audited: "ShareFetch, ShareAcknowledge, AddRaftVoter, and TxnShareAcknowledge if enabled; to " + sinkNames(c.Audit.Sinks),
-		passed:  "everything else unchanged, except broker addresses in responses",
+	s := apiCoverage{
+		audited: "ShareFetch, ShareAcknowledge, AddRaftVoter, and TxnShareAcknowledge if enabled; to " +
+			sinkNames(c.Audit.Sinks),
+		passed: "everything else unchanged, except broker addresses in responses",
 	}
+
 	switch txn.Arm {
 	case "always":
 		s.armed = name + ", always (for tests only)"
@@ -117,15 +135,17 @@ func coverage(c config.Config) seen {
 	default:
 		s.armed = name + ", if a broker lists the key and has share.version 3 or later"
 	}
-	s.hidden = hiddenKeys(c)
+
+	s.hidden = describeHiddenAPIKeys(c)
 	if c.Protocol.UnknownAPIs == config.UnknownPass {
 		s.passed += "; also APIs that this version does not know"
 	}
 	return s
 }
 
-// hiddenKeys names the API keys that are removed from ApiVersions responses, because they could carry acknowledgements that the proxy cannot read.
-func hiddenKeys(c config.Config) string {
+// describeHiddenAPIKeys names the API keys that are removed from ApiVersions responses, because they could carry
+// acknowledgements that the proxy cannot read.
+func describeHiddenAPIKeys(c config.Config) string {
 	txn := c.Protocol.TxnShareAcknowledge
 	var keys []string
 	if txn.APIKey != 95 {
@@ -137,6 +157,7 @@ func hiddenKeys(c config.Config) string {
 	if c.Protocol.UnknownAPIs == config.UnknownHide {
 		keys = append(keys, "other APIs that this version does not know")
 	}
+
 	return strings.Join(append(keys, "versions of audited APIs that are too new"), ", ")
 }
 
@@ -151,8 +172,9 @@ func sinkNames(sinks []audit.Sink) string {
 	return strings.Join(names, ", ")
 }
 
-// forPeople makes audit lines readable if standard output is a terminal: they look like the output of tail.
-func forPeople(sinks []audit.Sink) []audit.Sink {
+// withTerminalFormatting makes audit lines readable if standard output is a terminal: they look like the output of
+// tail.
+func withTerminalFormatting(sinks []audit.Sink) []audit.Sink {
 	sinks = slices.Clone(sinks)
 	for i := range sinks {
 		if sinks[i].Type == audit.Stdout && term.IsTerminal(os.Stdout) {

@@ -12,27 +12,28 @@ import (
 )
 
 const (
-	probeTimeout = 5 * time.Second
-	probeEvery   = time.Minute
+	probeTimeout  = 5 * time.Second
+	probeInterval = time.Minute
 )
 
-// loginProbe finds out whether the brokers require SASL. The audit needs that for a flood that comes before any member.
-type loginProbe struct {
+// saslProbe finds out whether the brokers require SASL. The audit needs that for a flood that comes before any member.
+type saslProbe struct {
 	upstream *kafkaclient.Upstream
 
-	mu       sync.Mutex
-	asked    time.Time
-	required bool
+	mu        sync.Mutex
+	queriedAt time.Time
+	required  bool
 }
 
-// requiresLogin returns the latest result, and queries a broker in the background if that is old.
-func (p *loginProbe) requiresLogin() bool {
+// isSASLRequired returns the latest result, and queries a broker in the background if that is old.
+func (p *saslProbe) isSASLRequired() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if time.Since(p.asked) > probeEvery {
-		p.asked = time.Now()
+
+	if time.Since(p.queriedAt) > probeInterval {
+		p.queriedAt = time.Now()
 		go func() {
-			required := p.ask()
+			required := p.queryBroker()
 			p.mu.Lock()
 			defer p.mu.Unlock()
 			p.required = required
@@ -41,20 +42,23 @@ func (p *loginProbe) requiresLogin() bool {
 	return p.required
 }
 
-// ask sends a request without credentials.
-func (p *loginProbe) ask() (required bool) {
+// queryBroker sends a request without credentials.
+func (p *saslProbe) queryBroker() (required bool) {
 	cluster := kafkaclient.Cluster{}.Resolve(p.upstream)
 	options, err := cluster.Options("ackproxy-audit")
 	if err != nil {
 		return false
 	}
+
 	client, err := kgo.NewClient(options...)
 	if err != nil {
 		return false
 	}
 	defer client.Close()
+
 	ctx, cancel := context.WithTimeout(context.Background(), probeTimeout)
 	defer cancel()
+
 	_, err = kafkaclient.Metadata(ctx, client.SeedBrokers()[0])
 	refused, ok := errors.AsType[*kafkaclient.SecurityError](err)
 	return ok && refused.NeedsSASL

@@ -19,6 +19,7 @@ func TestListenersWaitForAnUnknownPlugin(t *testing.T) {
 	if first.found || filepath.Dir(first.path) != filepath.Join(dir, "plugins-v1") {
 		t.Fatalf("got %+v, want an unknown plugin with a path in plugins-v1", first)
 	}
+
 	os.Mkdir(filepath.Dir(first.path), 0o700)
 	for text, known := range map[string]bool{
 		`{"settings_sha256":"%s","decides":true}`:        true,
@@ -38,18 +39,23 @@ func TestKnownPluginDelaysOnlyDeliveries(t *testing.T) {
 	dir, script := t.TempDir(), []byte("#!/bin/sh\nread line\n")
 	os.Chmod(dir, 0o700)
 	testkit.WriteProgram(t, dir+"/p", script)
-	p := config.Policy{Name: "p", Plugin: config.Plugin{Path: dir + "/p", SHA256: fmt.Sprintf("%x", sha256.Sum256(script))}}
+	p := config.Policy{
+		Name:   "p",
+		Plugin: config.Plugin{Path: dir + "/p", SHA256: fmt.Sprintf("%x", sha256.Sum256(script))},
+	}
+
 	known := readKnownPlugin(dir, p)
 	os.Mkdir(filepath.Dir(known.path), 0o700)
 	os.WriteFile(known.path, fmt.Appendf(nil, `{"settings_sha256":%q,"decides":true}`, known.Settings), 0o600)
 	a := &App{log: zerolog.Nop()}
 	a.config.State.Dir = dir
 	defer a.closePolicies()
-	l, err := a.launch(t.Context(), p)
+
+	l, err := a.launchPlugin(t.Context(), p)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if o, err := l.open(t.Context()); err != nil || !o.pauses.Pauses() || o.maps != nil {
+	if o, err := l.resolveRoles(t.Context()); err != nil || !o.pauses.Pauses() || o.endpointPolicy != nil {
 		t.Errorf("got %+v, %v; want a policy that pauses and maps no endpoints", o, err)
 	}
 }

@@ -25,23 +25,33 @@ func checkRules(p *config.Policy, _ *config.Config) error {
 func warnRules(p *config.Policy, proxy *config.Config) error {
 	c, found := rules.ParseConfig(p.Config)
 	if len(found.All) == 0 && !p.DryRun {
-		rules.WarnOfLosses(c.Rules, proxy.Letters(), found)
+		rules.WarnOfLosses(c.Rules, proxy.DLQSupport(), found)
 	}
 	return (&settings.Mistakes{All: found.Warnings}).Err()
 }
 
-func openRules(d dependencies, name string, config []byte) (opened, error) {
-	p, err := rules.New(name, config, rules.Options{Limit: d.limit, DeadLetters: d.deadLetters, DLQ: d.letters, DryRun: d.dryRun, DryFetches: d.dryFetches,
-		Instance: d.instance, StateDir: d.stateDir, Metrics: d.metrics, Log: d.log.With().Str("policy", name).Logger()})
+func openRules(deps builtinDeps, name string, config []byte) (openedPolicy, error) {
+	p, err := rules.New(name, config, rules.Options{
+		Limit:       deps.awaitDeliveryLimit,
+		DeadLetters: deps.hasDLQPolicy,
+		DLQ:         deps.dlqSupport,
+		DryRun:      deps.dryRun,
+		DryFetches:  deps.dryFetches,
+		Instance:    deps.instance,
+		StateDir:    deps.stateDir,
+		Metrics:     deps.metrics,
+		Log:         deps.log.With().Str("policy", name).Logger(),
+	})
 	if err != nil {
-		return opened{}, err
+		return openedPolicy{}, err
 	}
-	return opened{policy: p, filter: p}, nil
+
+	return openedPolicy{policy: p, filter: p}, nil
 }
 
-// retriesCheck returns the check whether a rule may have retried a record, or nil if the proxy has no rules. Rules come before
-// dlq, so all are open by now.
-func (a *App) retriesCheck() wiring.RetryCheck {
+// newRetryCheck returns the check whether a rule may have retried a record, or nil if the proxy has no rules. Rules
+// come before dlq, so all are open by now.
+func (a *App) newRetryCheck() wiring.RetryCheck {
 	all := slices.Clone(a.rules)
 	if len(all) == 0 {
 		return nil
@@ -56,8 +66,14 @@ func (a *App) serveRuleFiles(w http.ResponseWriter, _ *http.Request) {
 	all := []proxystatus.RuleFile{}
 	for _, p := range a.rules {
 		status := p.Status()
-		all = append(all, proxystatus.RuleFile{Policy: p.Name(), File: p.File(), SHA256: status.SHA256, Stale: status.Stale})
+		all = append(all, proxystatus.RuleFile{
+			Policy: p.Name(),
+			File:   p.File(),
+			SHA256: status.SHA256,
+			Stale:  status.Stale,
+		})
 	}
+
 	w.Header().Set("Content-Type", "application/json")
 	_ = json.NewEncoder(w).Encode(all) // the caller has gone
 }
@@ -75,7 +91,7 @@ type auditedRule struct {
 	Groups []pattern.Pattern `json:"groups,omitempty"`
 }
 
-func auditedGroups(groups []pattern.Pattern) []pattern.Pattern {
+func groupsIfShortEnough(groups []pattern.Pattern) []pattern.Pattern {
 	const mostBytes = 256
 	if encoded, _ := json.Marshal(groups); len(encoded) > mostBytes { // it cannot fail
 		return nil
@@ -83,30 +99,53 @@ func auditedGroups(groups []pattern.Pattern) []pattern.Pattern {
 	return groups
 }
 
-const rulesInLine = 3 << 10 // a larger set takes several events
+const maxRuleBytesPerEvent = 3 << 10 // a larger set takes several events
 
-// announceRules logs and audits a set of rules that takes effect.
-func (a *App) announceRules(p *rules.Policy, set *rules.Set) {
-	a.log.Info().Str("policy", p.Name()).Str("file", set.File).Str("sha256", set.SHA256).Int("rules", len(set.Rules)).Msg("rules take effect")
+// logAndAuditRules logs and audits a set of rules that takes effect.
+func (a *App) logAndAuditRules(p *rules.Policy, set *rules.Set) {
+	a.log.Info().Str("policy", p.Name()).Str("file", set.File).Str("sha256", set.SHA256).Int("rules", len(set.Rules)).
+		Msg("rules take effect")
 	parts := [][]auditedRule{{}}
 	size := 0
 	for _, r := range set.Rules {
-		one := auditedRule{r.Name, r.Match.Short(), r.Do.String(), p.IsDry(&r), r.Note, r.Until.UTC(), auditedGroups(r.Match.Group)}
+		one := auditedRule{
+			Name:   r.Name,
+			Match:  r.Match.Short(),
+			Do:     r.Do.String(),
+			DryRun: p.IsDry(&r),
+			Note:   r.Note,
+			Until:  r.Until.UTC(),
+			Groups: groupsIfShortEnough(r.Match.Group),
+		}
+
 		encoded, _ := json.Marshal(one) // cannot fail
-		if size > 0 && size+len(encoded) > rulesInLine {
+		if size > 0 && size+len(encoded) > maxRuleBytesPerEvent {
 			parts = append(parts, nil)
 			size = 0
 		}
+
 		size += len(encoded)
 		parts[len(parts)-1] = append(parts[len(parts)-1], one)
 	}
+
 	for _, part := range parts {
 		var names []string
 		for _, r := range part {
 			names = append(names, r.Name)
 		}
-		fields := []audit.Field{{Name: "policy", Value: p.Name()}, {Name: "sha256", Value: set.SHA256}, {Name: "count", Value: len(set.Rules)},
-			{Name: "rules", Value: part}, {Name: "detail", Value: strings.Join(names, ", ")}, {Name: "file", Value: set.File}}
+
+		fields := []audit.Field{
+			{Name: "policy", Value: p.Name()},
+			{Name: "sha256", Value: set.SHA256},
+			{Name: "count", Value: len(set.Rules)},
+			{Name: "rules", Value: part},
+			{
+				Name:  "detail",
+				Value: strings.Join(names, ", "),
+			},
+			{Name: "file", Value: set.File},
+		}
+
 		for _, l := range a.allLogs {
 			l.Control(event.KindRules, fields...)
 		}

@@ -18,9 +18,9 @@ func (a *App) serveSinks(w http.ResponseWriter, _ *http.Request) {
 	for _, s := range a.config.Audit.Sinks {
 		switch s.Type {
 		case audit.File:
-			places.Files = appendRegular(places.Files, s.Path)
+			places.Files = appendIfRegularFile(places.Files, s.Path)
 		case audit.Stdout:
-			places.Files = appendRegular(places.Files, "/proc/self/fd/1")
+			places.Files = appendIfRegularFile(places.Files, "/proc/self/fd/1")
 		case audit.Kafka:
 			seeds, _, _ := s.Resolve(a.config.Upstream.Client()).Cluster.Seeds() // the settings were checked
 			if len(seeds) > 0 {
@@ -28,12 +28,13 @@ func (a *App) serveSinks(w http.ResponseWriter, _ *http.Request) {
 			}
 		}
 	}
+
 	w.Header().Set("Content-Type", "application/json")
 	_ = json.NewEncoder(w).Encode(places) // the caller has gone
 }
 
-// appendRegular appends the path that another process needs for a file, unless that is a pipe or a device.
-func appendRegular(paths []string, path string) []string {
+// appendIfRegularFile appends the path that another process needs for a file, unless that is a pipe or a device.
+func appendIfRegularFile(paths []string, path string) []string {
 	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() {
 		return paths
 	}
@@ -47,20 +48,24 @@ func appendRegular(paths []string, path string) []string {
 	return append(paths, path)
 }
 
-// keptBytesPerRecord is what rotate.max_total needs for a record that is delivered alone. docs/sizing.md has the method.
+// keptBytesPerRecord is what rotate.max_total needs for a record that is delivered alone. docs/sizing.md has the
+// method.
 const keptBytesPerRecord = 100
 
-// announceHistory logs how much each audit file keeps.
-func (a *App) announceHistory() {
+// logAuditRetention logs how much each audit file keeps.
+func (a *App) logAuditRetention() {
 	for _, s := range a.config.Audit.Sinks {
 		r := s.Rotate
 		switch {
 		case s.Type != audit.File:
-		case r == nil || r.MaxTotal == 0 && r.MaxFiles == 0 && r.MaxAge == 0:
-			a.log.Info().Str("path", s.Path).Msg("this audit log has no size limit: --audit-keep 1GiB limits it by deleting the oldest events")
+		case r == nil || (r.MaxTotal == 0 && r.MaxFiles == 0 && r.MaxAge == 0):
+			a.log.Info().Str("path", s.Path).
+				Msg("this audit log has no size limit: --audit-keep 1GiB limits it by deleting the oldest events")
 		case r.MaxTotal > 0 && r.Compress != "none":
-			a.log.Info().Str("path", s.Path).Msg(fmt.Sprintf("the audit log keeps at most %s: about %.2f million records if they are delivered one at a time",
-				settings.FormatSize(r.MaxTotal), float64(r.MaxTotal)/keptBytesPerRecord/1e6))
+			a.log.Info().Str("path", s.Path).
+				Msg(fmt.Sprintf(
+					"the audit log keeps at most %s: about %.2f million records if they are delivered one at a time",
+					settings.FormatSize(r.MaxTotal), float64(r.MaxTotal)/keptBytesPerRecord/1e6))
 		}
 	}
 }

@@ -15,6 +15,7 @@ func TestLongQueueHidesNoPayloadOfAnother(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer store.Close()
+
 	add := func(queue string, r letter.Record) {
 		q, err := store.Queue(queue)
 		if err == nil {
@@ -24,14 +25,17 @@ func TestLongQueueHidesNoPayloadOfAnother(t *testing.T) {
 			t.Error(err)
 		}
 	}
+
 	var writers sync.WaitGroup
 	for range 1001 {
 		writers.Go(func() { add("@dlq.a", letter.Record{Topic: "dlq.a"}) })
 	}
+
 	writers.Wait()
 	if spoolHasPayload(dir) {
 		t.Fatal("no letter has a payload yet")
 	}
+
 	add("@dlq.b", letter.Record{Topic: "dlq.b", Value: []byte("order")})
 	if !spoolHasPayload(dir) {
 		t.Error("the payload in the second queue was not found")

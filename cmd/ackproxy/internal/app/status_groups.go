@@ -10,18 +10,19 @@ import (
 	"github.com/ackproxy/ackproxy/internal/wiring"
 )
 
-// groups returns the confirmed groups, those with a limit first.
-func (a *App) groups(withHeld func(*proxystatus.Group) bool) []proxystatus.Group {
+// groupStatuses returns the confirmed groups, those with a limit first.
+func (a *App) groupStatuses(withHeld func(*proxystatus.Group) bool) []proxystatus.Group {
 	limited := []proxystatus.Group{}
 	others := []proxystatus.Group{}
 	held := map[string]*proxystatus.Held{}
-	for _, confirmed := range a.census.Groups() {
-		g := proxystatus.Group{Name: confirmed.Name, Remote: confirmed.Remote, Limit: a.limitOn(confirmed.Name)}
+	for _, confirmed := range a.groupLister.Groups() {
+		g := proxystatus.Group{Name: confirmed.Name, Remote: confirmed.Remote, Limit: a.strictestLimit(confirmed.Name)}
 		for _, p := range a.rules {
 			if g.SlowStart == nil && !g.IsStopped() {
 				g.SlowStart = p.SlowStartOf(g.Name)
 			}
 		}
+
 		if withHeld(&g) {
 			g.Held = &proxystatus.Held{Members: confirmed.Members, NoFetch: confirmed.HeartbeatsOnly}
 			held[g.Name] = g.Held
@@ -32,14 +33,15 @@ func (a *App) groups(withHeld func(*proxystatus.Group) bool) []proxystatus.Group
 			others = append(others, g)
 		}
 	}
+
 	if len(held) > 0 {
-		a.countHeld(held)
+		a.countHeldRecords(held)
 	}
 	return append(limited, others...)
 }
 
-// limitOn returns the strictest limit of a group, or "".
-func (a *App) limitOn(group string) proxystatus.Limit {
+// strictestLimit returns the strictest limit of a group, or "".
+func (a *App) strictestLimit(group string) proxystatus.Limit {
 	var all []proxystatus.Limit
 	for _, p := range a.rules {
 		all = p.LimitsOn(all, group)
@@ -52,27 +54,35 @@ func (a *App) limitOn(group string) proxystatus.Limit {
 	return ""
 }
 
-func (a *App) countHeld(byGroup map[string]*proxystatus.Held) {
-	holders, fetches := a.census.Holders()
+func (a *App) countHeldRecords(byGroup map[string]*proxystatus.Held) {
+	holders, fetches := a.groupLister.Holders()
 	for group, held := range byGroup {
 		held.Fetches = fetches[group]
 	}
+
 	slices.SortFunc(holders, func(a, b wiring.Holder) int {
-		return cmp.Or(cmp.Compare(min(b.Records, 1), min(a.Records, 1)), a.Since.Compare(b.Since), strings.Compare(a.MemberID, b.MemberID))
+		return cmp.Or(cmp.Compare(min(b.Records, 1), min(a.Records, 1)), a.Since.Compare(b.Since),
+			strings.Compare(a.MemberID, b.MemberID))
 	})
+
 	for _, h := range holders {
 		held := byGroup[h.Group]
 		if held == nil {
 			continue
 		}
+
 		held.Records += h.Records
 		if len(held.Holders) < proxystatus.MaxHolders {
 			held.Holders = append(held.Holders, proxystatus.Holder{
-				MemberID: shortName(h.MemberID), ClientID: shortName(h.ClientID), Records: h.Records, Since: h.Since.UTC(), Overdue: h.Overdue,
+				MemberID: truncateName(h.MemberID),
+				ClientID: truncateName(h.ClientID),
+				Records:  h.Records,
+				Since:    h.Since.UTC(),
+				Overdue:  h.Overdue,
 			})
 		}
 	}
 }
 
-// shortName keeps a name that a client has chosen from filling an audit event.
-func shortName(name string) string { return fmt.Sprintf("%.100s", name) }
+// truncateName keeps a name that a client has chosen from filling an audit event.
+func truncateName(name string) string { return fmt.Sprintf("%.100s", name) }

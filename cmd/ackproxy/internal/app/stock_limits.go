@@ -11,8 +11,8 @@ import (
 	"github.com/ackproxy/ackproxy/policy/dlq"
 )
 
-// stockLimit is a setting that a policy cannot follow in a process of its own.
-type stockLimit struct {
+// stockRestriction is a setting that a policy cannot follow in a process of its own.
+type stockRestriction struct {
 	stock   string
 	setting string // as the manual's list names it
 	refused bool   // otherwise it is a warning
@@ -20,7 +20,7 @@ type stockLimit struct {
 	problem string
 }
 
-var stockLimits = []stockLimit{
+var stockRestrictions = []stockRestriction{
 	{"audit", "type: stdout", true, func(p *config.Policy, _ *config.Config) bool {
 		sinks, _ := audit.ReadConfig(p.Config) // checkAudit reports the errors
 		return slices.ContainsFunc(sinks, func(s audit.Sink) bool { return s.Type == audit.Stdout })
@@ -34,16 +34,22 @@ var stockLimits = []stockLimit{
 	}, "a plugin can read delivered records only during a decision"},
 }
 
-// withStockLimits adds the limits that are refused, or the others, to a check. check may be nil.
-func withStockLimits(check func(*config.Policy, *config.Config) error, refused bool) func(*config.Policy, *config.Config) error {
+// withStockRestrictions adds the limits that are refused, or the others, to a check. check may be nil.
+func withStockRestrictions(
+	check func(*config.Policy, *config.Config) error,
+	refused bool,
+) func(*config.Policy, *config.Config) error {
 	return func(p *config.Policy, c *config.Config) (err error) {
 		if check != nil {
 			err = check(p, c)
 		}
-		for _, l := range stockLimits {
+
+		for _, l := range stockRestrictions {
 			if l.stock == p.Plugin.Stock && l.refused == refused && l.applies(p, c) {
-				err = errors.Join(err, &policy.ConfigError{Problem: fmt.Sprintf("%q does not work here: %s", l.setting, l.problem),
-					Hint: "write builtin: " + l.stock + " in place of plugin"})
+				err = errors.Join(err, &policy.ConfigError{
+					Problem: fmt.Sprintf("%q does not work here: %s", l.setting, l.problem),
+					Hint:    "write builtin: " + l.stock + " in place of plugin",
+				})
 			}
 		}
 		return err

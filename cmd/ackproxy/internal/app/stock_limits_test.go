@@ -17,13 +17,17 @@ func TestStockLimitsInTheManual(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	rows := regexp.MustCompile("(?m)^\\| `(audit|dlq|endpoints)` \\|.*`(\\w+: \\w+)` \\|(.*)").FindAllStringSubmatch(string(manual), -1)
-	if len(rows) != len(stockLimits) {
-		t.Fatalf("the manual has %d settings, and the code %d", len(rows), len(stockLimits))
+
+	rows := regexp.MustCompile("(?m)^\\| `(audit|dlq|endpoints)` \\|.*`(\\w+: \\w+)` \\|(.*)").
+		FindAllStringSubmatch(string(manual), -1)
+	if len(rows) != len(stockRestrictions) {
+		t.Fatalf("the manual has %d settings, and the code %d", len(rows), len(stockRestrictions))
 	}
+
 	c := config.Defaults()
 	c.State.Dir = t.TempDir()
 	c.Audit.Journal.Intents = audit.IntentsRequired
+
 	settings := map[string]string{"audit": `{"sinks": [{"type": "stdout"}]}`, "dlq": `{"infer": true}`}
 	for _, row := range rows {
 		name, setting := row[1], row[2]
@@ -34,6 +38,7 @@ func TestStockLimitsInTheManual(t *testing.T) {
 		if err := check(&config.Policy{Builtin: name, Config: []byte(settings[name])}, &c); err != nil {
 			t.Errorf("builtin %s: %v", name, err)
 		}
+
 		err := check(&config.Policy{Plugin: config.Plugin{Stock: name}, Config: []byte(settings[name])}, &c)
 		if !strings.Contains(fmt.Sprint(err), setting) {
 			t.Errorf("stock %s with %s: %v", name, setting, err)

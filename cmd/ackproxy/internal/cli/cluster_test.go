@@ -24,6 +24,7 @@ func TestCredentialsGoOnlyToTheirCluster(t *testing.T) {
 	sink := func(cluster string) string {
 		return "audit: {sinks: [{type: kafka, topic: t, cluster: {" + cluster + "}}]}"
 	}
+
 	for name, text := range map[string]string{
 		"password":       "p",
 		"a.properties":   properties + "file-a\nbootstrap.servers=a:1,a:2",
@@ -35,14 +36,17 @@ func TestCredentialsGoOnlyToTheirCluster(t *testing.T) {
 		"sink-own.yaml":  section + sink(sasl("sink")),
 		"reader.yaml":    sink(sasl("sink")),
 		"reader-a.yaml":  sink("bootstrap: a:1, " + sasl("sink")),
-		"dlq.yaml":       upstream + "policies: [{name: d, builtin: dlq, config: {cluster: {" + sasl("${DLQ_USER}") + "}}}]",
-		"dlq-b.yaml":     upstream + "policies: [{name: d, builtin: dlq, config: {cluster: {bootstrap: b:1, " + sasl("dlq") + "}}}]",
-		"source-b.yaml":  "bootstrap: b:1",
+		"dlq.yaml": upstream + "policies: [{name: d, builtin: dlq, config: {cluster: {" +
+			sasl("${DLQ_USER}") + "}}}]",
+		"dlq-b.yaml": upstream + "policies: [{name: d, builtin: dlq, config: {cluster: {bootstrap: b:1, " +
+			sasl("dlq") + "}}}]",
+		"source-b.yaml": "bootstrap: b:1",
 	} {
 		if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	for args, want := range map[string]string{
 		"--command-config a.properties":                                     "file-a@a:1 file-a@a:1",
 		"--command-config a.properties --bootstrap-server b:1":              "file-a@b:1 file-a@b:1",
@@ -76,9 +80,11 @@ func TestCredentialsGoOnlyToTheirCluster(t *testing.T) {
 		cmd := &cobra.Command{}
 		cmd.SetErr(io.Discard)
 		from, file := AddFromFlags(cmd), AddSourceFlags(cmd, "")
+
 		if err := cmd.ParseFlags(strings.Fields("--from kafka:t " + args)); err != nil {
 			t.Fatal(err)
 		}
+
 		topic, _, topicErr := from.Cluster(cmd)
 		source, sourceErr := from.SourceCluster(cmd, *file)
 		if topicErr != nil || sourceErr != nil {

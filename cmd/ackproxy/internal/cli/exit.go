@@ -19,14 +19,14 @@ const (
 	StatusUsage = 2 // the command line or the configuration is wrong
 )
 
-// Exit ends a command with a status. If err is nil, the command has already printed what is wrong.
-type Exit struct {
+// ExitError ends a command with a status. If err is nil, the command has already printed what is wrong.
+type ExitError struct {
 	Status int
 	Err    error
 }
 
 // Error implements error.
-func (e *Exit) Error() string {
+func (e *ExitError) Error() string {
 	if e.Err == nil {
 		return fmt.Sprintf("status %d", e.Status)
 	}
@@ -34,55 +34,58 @@ func (e *Exit) Error() string {
 }
 
 // Unwrap returns the cause.
-func (e *Exit) Unwrap() error { return e.Err }
+func (e *ExitError) Unwrap() error { return e.Err }
 
 // Failed ends a command with StatusNo.
-func Failed(err error) error { return &Exit{StatusNo, err} }
+func Failed(err error) error { return &ExitError{Status: StatusNo, Err: err} }
 
-// Misused ends a command with StatusUsage.
-func Misused(format string, args ...any) error {
-	return &Exit{StatusUsage, fmt.Errorf(format, args...)}
+// UsageErrorf ends a command with StatusUsage.
+func UsageErrorf(format string, args ...any) error {
+	return &ExitError{Status: StatusUsage, Err: fmt.Errorf(format, args...)}
 }
 
-// printer remembers the last write error, because most commands do not check for one.
-type printer struct {
+// errorTrackingWriter remembers the last write error, because most commands do not check for one.
+type errorTrackingWriter struct {
 	w   io.Writer
 	mu  sync.Mutex
 	err error
 }
 
 // Unwrap lets package term find the terminal.
-func (p *printer) Unwrap() io.Writer { return p.w }
+func (w *errorTrackingWriter) Unwrap() io.Writer { return w.w }
 
 // Write implements io.Writer.
-func (p *printer) Write(b []byte) (int, error) {
-	n, err := p.w.Write(b)
+func (w *errorTrackingWriter) Write(b []byte) (int, error) {
+	n, err := w.w.Write(b)
 	if err != nil {
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		p.err = err
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		w.err = err
 	}
 	return n, err
 }
 
-// Execute runs one command line and returns its exit status. An error that is not an *ExitError comes from cobra, and means that the command line is wrong.
+// Execute runs one command line and returns its exit status. An error that is not an *ExitError comes from cobra, and
+// means that the command line is wrong.
 func Execute(root *cobra.Command, args []string, in io.Reader, out, errs io.Writer) int {
 	root.SetArgs(args)
 	root.SetIn(in)
-	to := &printer{w: out}
+	to := &errorTrackingWriter{w: out}
 	root.SetOut(to)
 	root.SetErr(errs)
+
 	cmd, err := root.ExecuteC()
-	var e *Exit
+	var e *ExitError
 	switch {
 	case errors.As(err, &e):
 	case to.err != nil:
-		e = &Exit{Status: StatusNo, Err: fmt.Errorf("standard output: %w", to.err)}
+		e = &ExitError{Status: StatusNo, Err: fmt.Errorf("standard output: %w", to.err)}
 	case err == nil:
 		return 0
 	default:
-		e = &Exit{Status: StatusUsage, Err: fmt.Errorf("%w (see %s -h)", err, cmd.CommandPath())}
+		e = &ExitError{Status: StatusUsage, Err: fmt.Errorf("%w (see %s -h)", err, cmd.CommandPath())}
 	}
+
 	if e.Err != nil {
 		PrintError(errs, e.Err)
 	}

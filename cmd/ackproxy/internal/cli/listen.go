@@ -22,7 +22,10 @@ func AddListenFlags(cmd *cobra.Command, address, brokerPorts string) {
 // Listen returns the settings of those flags, with the checks and warnings of run. It ignores the environment.
 func Listen(cmd *cobra.Command) (config.Listen, error) {
 	// The defaults of these two would forbid their ports to the listeners.
-	flags := []config.Flag{{Name: "--admin", Path: "admin.listen", Value: "none"}, {Name: "--upstream", Path: "upstream.bootstrap", Value: "unused.invalid:1"}}
+	flags := []config.Flag{
+		{Name: "--admin", Path: "admin.listen", Value: "none"},
+		{Name: "--upstream", Path: "upstream.bootstrap", Value: "unused.invalid:1"},
+	}
 	for _, f := range settingFlags {
 		if !strings.HasPrefix(f.path, "listen.") {
 			continue
@@ -31,10 +34,12 @@ func Listen(cmd *cobra.Command) (config.Listen, error) {
 			flags = append(flags, config.Flag{Name: "--" + f.name, Path: f.path, Value: flag.Value.String()})
 		}
 	}
+
 	c, report := config.Load(config.Sources{Flags: flags})
 	if len(report.Problems) > 0 {
-		return config.Listen{}, Misused("%s", report.Problems[0])
+		return config.Listen{}, UsageErrorf("%s", report.Problems[0])
 	}
+
 	asFlags := strings.NewReplacer("listen.advertise", "--advertise", "listen.bootstrap", "--listen")
 	for _, w := range report.Warnings {
 		cmd.PrintErrln("warning: " + asFlags.Replace(w.String()))

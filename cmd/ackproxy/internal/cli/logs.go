@@ -25,17 +25,18 @@ func AddAdminFlag(cmd *cobra.Command, admin *string) {
 	cmd.Flags().StringVar(admin, "admin", "", "admin `ADDR` of the running proxy (default "+DefaultAdmin+")")
 }
 
-// OwnAdminURL returns the base URL for a value of --admin. Without one, it returns the URL of the proxy on this machine: a sidecar has another port if its application uses the usual one.
-func OwnAdminURL(admin string) (string, error) {
-	base, err := settings.AdminURL(cmp.Or(admin, ownPort(os.Getenv("ACKPROXY_ADMIN_LISTEN"))))
+// LocalAdminURL returns the base URL for a value of --admin. Without one, it returns the URL of the proxy on this
+// machine: a sidecar has another port if its application uses the usual one.
+func LocalAdminURL(admin string) (string, error) {
+	base, err := settings.AdminURL(cmp.Or(admin, localAdminAddress(os.Getenv("ACKPROXY_ADMIN_LISTEN"))))
 	if err != nil {
-		return "", Misused("--admin: %w", err)
+		return "", UsageErrorf("--admin: %w", err)
 	}
 	return base, nil
 }
 
-// ownPort returns the address for a value of admin.listen.
-func ownPort(listen string) string {
+// localAdminAddress returns the address for a value of admin.listen.
+func localAdminAddress(listen string) string {
 	host, port, err := net.SplitHostPort(listen)
 	switch {
 	case err != nil:
@@ -46,8 +47,8 @@ func ownPort(listen string) string {
 	return listen
 }
 
-// piped reports whether standard input is a pipe or a file, and not a terminal or /dev/null.
-func piped(in io.Reader) bool {
+// isPipeOrFile reports whether standard input is a pipe or a file, and not a terminal or /dev/null.
+func isPipeOrFile(in io.Reader) bool {
 	f, ok := in.(*os.File)
 	if !ok {
 		return true
@@ -56,9 +57,9 @@ func piped(in io.Reader) bool {
 	return err == nil && info.Mode()&os.ModeCharDevice == 0
 }
 
-// silence is how long standard input may be silent before a note says that the command waits for it. In a remote shell,
-// standard input can be a pipe that nobody writes to.
-const silence = 2 * time.Second
+// stdinNoticeDelay is how long standard input may be silent before a note says that the command waits for it. In a
+// remote shell, standard input can be a pipe that nobody writes to.
+const stdinNoticeDelay = 2 * time.Second
 
 type readerFunc func(p []byte) (int, error)
 
@@ -73,14 +74,15 @@ func ContextOf(cmd *cobra.Command) context.Context {
 	return context.Background()
 }
 
-// noticed returns standard input. It prints a note if the first read takes long.
-func noticed(cmd *cobra.Command) io.Reader {
+// stdinWithWaitNotice returns standard input. It prints a note if the first read takes long.
+func stdinWithWaitNotice(cmd *cobra.Command) io.Reader {
 	first := true
 	return readerFunc(func(p []byte) (int, error) {
 		if first {
 			first = false
-			defer time.AfterFunc(silence, func() {
-				cmd.PrintErrln("reading standard input; use --admin " + DefaultAdmin + " to ask the proxy on this machine instead")
+			defer time.AfterFunc(stdinNoticeDelay, func() {
+				cmd.PrintErrln("reading standard input; use --admin " + DefaultAdmin +
+					" to ask the proxy on this machine instead")
 			}).Stop()
 		}
 		return cmd.InOrStdin().Read(p)
@@ -89,21 +91,21 @@ func noticed(cmd *cobra.Command) io.Reader {
 
 // LogInput says where a command reads the audit log.
 type LogInput struct {
-	Files  []string
-	Admin  string
-	Follow bool // wait for new lines; there is at most one file then
-	Whole  bool // with Follow, begin at the start of the file
+	Files     []string
+	Admin     string
+	Follow    bool // wait for new lines; there is at most one file then
+	FromStart bool // with Follow, begin at the start of the file
 
 	Since   time.Time            // files need not be read before it
-	Running *source.RunningProxy // set by AskProxy
+	Running *source.RunningProxy // set by QueryProxy
 
 	configuredAdmin string // set by UseConfiguredAdmin
 }
 
-// Stdin reports whether the log comes from standard input alone.
-func (in LogInput) Stdin(cmd *cobra.Command) bool {
+// UsesStdin reports whether the log comes from standard input alone.
+func (in LogInput) UsesStdin(cmd *cobra.Command) bool {
 	namesNoLog := len(in.Files) == 0 && in.Admin == ""
-	return slices.Equal(in.Files, []string{"-"}) || (namesNoLog && piped(cmd.InOrStdin()))
+	return slices.Equal(in.Files, []string{"-"}) || (namesNoLog && isPipeOrFile(cmd.InOrStdin()))
 }
 
 // Open returns the log: files, standard input, or else the events of a running proxy. The caller must close it.
@@ -111,24 +113,26 @@ func (in LogInput) Open(cmd *cobra.Command) (source.Source, error) {
 	warn := Warn(cmd)
 	switch {
 	case in.Admin != "" && len(in.Files) > 0:
-		return nil, Misused("--admin and files cannot be used together")
+		return nil, UsageErrorf("--admin and files cannot be used together")
 	case in.Running != nil:
 		return in.Running.Open(in.Since, warn), nil
-	case in.Stdin(cmd):
-		return source.Files([]string{"-"}, noticed(cmd), warn), nil
-	case len(in.Files) > 0 && in.Follow && in.Whole:
+	case in.UsesStdin(cmd):
+		return source.Files([]string{"-"}, stdinWithWaitNotice(cmd), warn), nil
+	case len(in.Files) > 0 && in.Follow && in.FromStart:
 		src, err := source.FollowWholeFile(ContextOf(cmd), in.Files[0], warn)
 		return src, ReadFailed(err)
 	case len(in.Files) > 0 && in.Follow:
 		src, err := source.FollowFile(ContextOf(cmd), in.Files[0], warn)
 		return src, ReadFailed(err)
 	case len(in.Files) > 0:
-		return source.FilesSince(in.Files, noticed(cmd), in.Since, warn), nil
+		return source.FilesSince(in.Files, stdinWithWaitNotice(cmd), in.Since, warn), nil
 	}
+
 	base, err := settings.AdminURL(cmp.Or(in.Admin, in.configuredAdmin, DefaultAdmin))
 	if err != nil {
-		return nil, Misused("--admin: %w", err)
+		return nil, UsageErrorf("--admin: %w", err)
 	}
+
 	src := source.Admin(ContextOf(cmd), base, warn)
 	if in.Follow {
 		return src, nil

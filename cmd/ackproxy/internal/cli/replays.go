@@ -29,5 +29,6 @@ func ReadReplays(ctx context.Context, opts []kgo.Opt, topic string, warn func(st
 	if err != nil {
 		return nil, err
 	}
+
 	return history, nil
 }

@@ -21,26 +21,26 @@ func (in *LogInput) UseConfiguredAdmin(cmd *cobra.Command, from *From) error {
 		return nil
 	}
 	c, err := from.Config(cmd)
-	in.configuredAdmin = ownPort(string(c.Admin.Listen))
+	in.configuredAdmin = localAdminAddress(string(c.Admin.Listen))
 	return err
 }
 
-// AskProxy sets Running if no other log is named. Open then reads that proxy's files, too.
-func (in *LogInput) AskProxy(cmd *cobra.Command) error {
-	if len(in.Files) > 0 || in.Stdin(cmd) {
+// QueryProxy sets Running if no other log is named. Open then reads that proxy's files, too.
+func (in *LogInput) QueryProxy(cmd *cobra.Command) error {
+	if len(in.Files) > 0 || in.UsesStdin(cmd) {
 		return nil
 	}
 	base, err := settings.AdminURL(cmp.Or(in.Admin, in.configuredAdmin, DefaultAdmin))
 	if err != nil {
-		return Misused("--admin: %w", err)
+		return UsageErrorf("--admin: %w", err)
 	}
 	in.Running, err = source.QueryRunningProxy(ContextOf(cmd), base, Warn(cmd))
 	return ReadFailed(err)
 }
 
-// Scope returns a line that says what is read of a running proxy, and which command sees more. period ends the sentence
-// about files. The line is empty for other logs.
-func (in LogInput) Scope(cmd *cobra.Command, period string) string {
+// DescribeScope returns a line that says what is read of a running proxy, and which command sees more. period ends the
+// sentence about files. The line is empty for other logs.
+func (in LogInput) DescribeScope(cmd *cobra.Command, period string) string {
 	r := in.Running
 	if r == nil {
 		return ""
@@ -48,25 +48,32 @@ func (in LogInput) Scope(cmd *cobra.Command, period string) string {
 	if r.Files != nil {
 		return fmt.Sprintf("Read the proxy's files %s*%s.", term.Visible(r.Files[0]), period)
 	}
-	seen := "Read only the proxy's memory, which has " + r.Last.Sub(r.First).Round(100*time.Millisecond).String() + " of its log"
+
+	seen := "Read only the proxy's memory, which has " +
+		r.Last.Sub(r.First).Round(100*time.Millisecond).String() + " of its log"
 	if r.FromStart {
 		seen += ", since its start"
 	}
 	if r.FilesErr != nil {
 		seen += " (" + term.Visible(r.FilesErr.Error()) + ")"
 	}
+
 	var flags []string
 	cmd.Flags().Visit(func(f *pflag.Flag) {
 		if f.Name != "admin" && f.Value.Type() != "bool" {
 			flags = append(flags, f.Name)
 		}
 	})
+
 	words := slices.Concat([]string{cmd.Name()}, cmd.Flags().Args(), GivenFlags(cmd, flags...))
 	switch {
 	case len(r.Sinks.Topics) > 0:
 		return seen + ". For more history, run: " + suggest.Command(append(words, "--from", r.Sinks.Topics[0])...)
 	case len(r.Sinks.Files) > 0:
-		return seen + ". For more history, run this where its files can be read: " + suggest.Command(append(words, r.Sinks.Files[0])...) + "*"
+		return seen + ". For more history, run this where its files can be read: " +
+			suggest.Command(append(words, r.Sinks.Files[0])...) + "*"
 	}
-	return seen + ". For more history, name its audit files or its saved output: " + suggest.Command(append(words, "FILE")...)
+
+	return seen + ". For more history, name its audit files or its saved output: " +
+		suggest.Command(append(words, "FILE")...)
 }

@@ -17,7 +17,8 @@ import (
 
 // settingFlags lists the flags of run that set a setting.
 var settingFlags = []struct{ name, path, value, usage string }{
-	{"listen", "listen.bootstrap", "ADDR", "listen here for the first connection of each client; the ports for brokers use the same host"},
+	{"listen", "listen.bootstrap", "ADDR",
+		"listen here for the first connection of each client; the ports for brokers use the same host"},
 	{"upstream", "upstream.bootstrap", "ADDR,ADDR", "Kafka brokers to connect to first"},
 	{"advertise", "listen.advertise", "HOST", "host name or address under which clients reach this proxy"},
 	{"broker-ports", "listen.broker_ports.base", "BASE", "serve broker N on port BASE + N; 0 takes free ports"},
@@ -44,13 +45,17 @@ func AddSettingFlags(cmd *cobra.Command) {
 	for _, s := range config.Settings() {
 		defaults[s.Path] = s.Default
 	}
+
 	for _, f := range settingFlags {
 		cmd.Flags().Var(&textValue{kind: f.value}, f.name, f.usage+" (default "+defaults[f.path]+")")
 	}
+
 	AddKafkaFlags(cmd)
 	AddRulesFlag(cmd)
-	cmd.Flags().StringArray("audit", nil, "write the audit log to `SINK`: stdout, file:PATH, kafka:TOPIC or none; may be repeated (default stdout)")
-	cmd.Flags().String("audit-keep", "", "compress old audit files, and delete the oldest to stay below `SIZE`, such as 1GiB (default: keep all)")
+	cmd.Flags().StringArray("audit", nil,
+		"write the audit log to `SINK`: stdout, file:PATH, kafka:TOPIC or none; may be repeated (default stdout)")
+	cmd.Flags().String("audit-keep", "",
+		"compress old audit files, and delete the oldest to stay below `SIZE`, such as 1GiB (default: keep all)")
 }
 
 // AddRulesFlag adds --rules.
@@ -67,17 +72,20 @@ func AddConfigFlag(cmd *cobra.Command) *string {
 func Sources(cmd *cobra.Command, file string, builtins map[string]config.Builtin) (config.Sources, error) {
 	s := config.Sources{File: file, Environ: os.Environ(), Builtins: builtins}
 	if file == "" && cmd.Flags().Changed("config") {
-		return s, Misused("-c: the name of the file is empty")
+		return s, UsageErrorf("-c: the name of the file is empty")
 	}
+
 	for _, f := range settingFlags {
 		if flag := cmd.Flags().Lookup(f.name); flag != nil && flag.Changed {
 			s.Flags = append(s.Flags, config.Flag{Name: "--" + f.name, Path: f.path, Value: flag.Value.String()})
 		}
 	}
-	kafka, err := kafkaFlags(cmd)
+
+	kafka, err := settingsFromKafkaFlags(cmd)
 	if err != nil {
 		return s, err
 	}
+
 	s.Flags = append(s.Flags, kafka...)
 	if flag := cmd.Flags().Lookup(config.Rules); flag != nil && flag.Changed {
 		s.Flags = append(s.Flags, config.Flag{Name: "--rules", Path: config.Rules, Value: flag.Value.String()})
@@ -88,6 +96,7 @@ func Sources(cmd *cobra.Command, file string, builtins map[string]config.Builtin
 	if flag := cmd.Flags().Lookup("audit-keep"); flag != nil && flag.Changed {
 		s.AuditKeep = new(flag.Value.String())
 	}
+
 	return s, nil
 }
 
@@ -134,5 +143,5 @@ func warnOnce(cmd *cobra.Command, warning string) {
 	cmd.PrintErrln(text)
 }
 
-// OfPlugin matches the keys of plugin files.
-var OfPlugin = regexp.MustCompile(`^policies\[[0-9]+\]\.plugin\.(files\[[0-9]+\]\.)?(path|sha256)$`)
+// PluginFileKeys matches the keys of plugin files.
+var PluginFileKeys = regexp.MustCompile(`^policies\[[0-9]+\]\.plugin\.(files\[[0-9]+\]\.)?(path|sha256)$`)

@@ -19,17 +19,23 @@ func (l *loader) addExtraSink() (s audit.Sink, added bool) {
 	if a.ExtraSink == "" {
 		return s, false
 	}
+
 	read, mistakes := settings.Read[audit.Sink]([]byte(a.ExtraSink))
-	for _, m := range Mistakes(mistakes.Err()) {
-		l.add(l.around(extraSink), extraSink, strings.TrimPrefix(m.Key+": "+m.Problem, ": "), m.Hint)
+	for _, m := range SplitConfigErrors(mistakes.Err()) {
+		l.addProblem(l.nearestOrigin(extraSink), extraSink, strings.TrimPrefix(m.Key+": "+m.Problem, ": "), m.Hint)
 	}
+
 	for _, w := range mistakes.Warnings {
-		l.warn(l.around(extraSink), extraSink, w.Problem, w.Hint)
+		l.warnAt(l.nearestOrigin(extraSink), extraSink, w.Problem, w.Hint)
 	}
+
 	if mistakes.Err() != nil || read.Type == audit.None ||
-		slices.ContainsFunc(a.Sinks, func(s audit.Sink) bool { return s.Type == audit.None || s.String() == read.String() }) {
+		slices.ContainsFunc(a.Sinks, func(s audit.Sink) bool {
+			return s.Type == audit.None || s.String() == read.String()
+		}) {
 		return s, false
 	}
+
 	a.Sinks = append(a.Sinks, *read)
 	return *read, true
 }
@@ -37,24 +43,32 @@ func (l *loader) addExtraSink() (s audit.Sink, added bool) {
 // checkAuditStorage checks the files that the audit log needs. paths has the key of each sink.
 func (l *loader) checkAuditStorage(sinks []audit.Sink, paths []string) {
 	report := func(below string, err error) {
-		for _, m := range Mistakes(err) {
+		for _, m := range SplitConfigErrors(err) {
 			path := settings.Join(below, m.Key)
-			l.add(l.around(path), path, m.Problem, m.Hint)
+			l.addProblem(l.nearestOrigin(path), path, m.Problem, m.Hint)
 		}
 	}
+
 	c := l.config
 	report("audit.digest", c.Audit.Digest.Check())
 	if c.Audit.Journal.Intents == audit.IntentsRequired && c.State.Dir == "" {
 		const path = "audit.journal.intents"
-		l.add(l.around(path), path, "required needs a journal, but state.dir is empty", "set state.dir, or write best_effort")
+		l.addProblem(l.nearestOrigin(path), path, "required needs a journal, but state.dir is empty",
+			"set state.dir, or write best_effort")
 	}
-	usesStdout := c.Audit.PrintsUnsent() || slices.ContainsFunc(sinks, func(s audit.Sink) bool { return s.Type == audit.Stdout })
+
+	usesStdout := c.Audit.PrintsUnsent() || slices.ContainsFunc(sinks, func(s audit.Sink) bool {
+		return s.Type == audit.Stdout
+	})
 	if c.Audit.UsesEnvelope() && c.Audit.hasSink(audit.File) && !usesStdout {
 		const path = "audit.format"
-		l.warn(l.around(path), path, "envelope applies only to standard output, and files keep the original format", "add the sink stdout, or remove audit.format")
+		l.warnAt(l.nearestOrigin(path), path,
+			"envelope applies only to standard output, and files keep the original format",
+			"add the sink stdout, or remove audit.format")
 	}
+
 	for i, s := range sinks {
-		if s.Cluster != nil && !l.failed("upstream") {
+		if s.Cluster != nil && !l.hasProblemUnder("upstream") {
 			_, err := s.Resolve(c.Upstream.Client()).Cluster.Options("")
 			report(paths[i]+".cluster", err)
 		}
@@ -88,13 +102,16 @@ func (l *loader) limitAuditFiles(size string) {
 	flag := origin{file: FromFlags, key: "--audit-keep"}
 	total, err := settings.ParseInt(reflect.TypeFor[int64](), size)
 	if err != nil || total < 1<<20 {
-		l.add(flag, "", fmt.Sprintf("%q is not a size of 1MiB or more", size), "write a size such as 500MiB or 1GiB")
+		l.addProblem(flag, "",
+			fmt.Sprintf("%q is not a size of 1MiB or more", size), "write a size such as 500MiB or 1GiB")
 		return
 	}
+
 	a := &l.config.Audit
 	if !a.hasSink(audit.File) {
-		l.add(flag, "", "the audit log goes to no file", "add --audit file:audit.jsonl")
+		l.addProblem(flag, "", "the audit log goes to no file", "add --audit file:audit.jsonl")
 	}
+
 	for i := range a.Sinks {
 		s := &a.Sinks[i]
 		if s.Type != audit.File {

@@ -33,7 +33,10 @@ func TestStdoutUnsent(t *testing.T) {
 		{"kafka:log", []string{"stdout"}, "[stdout kafka:log] false"},
 		{"", nil, "[stdout] false"},
 	} {
-		got, r := Load(Sources{Environ: []string{"ACKPROXY_AUDIT_STDOUT=unsent", "ACKPROXY_AUDIT_EXTRA_SINK=" + c.extra}, Audit: c.flags})
+		got, r := Load(Sources{
+			Environ: []string{"ACKPROXY_AUDIT_STDOUT=unsent", "ACKPROXY_AUDIT_EXTRA_SINK=" + c.extra},
+			Audit:   c.flags,
+		})
 		if fmt.Sprint(got.Audit.Sinks, got.Audit.PrintsUnsent()) != c.want || r.Problems != nil {
 			t.Errorf("%v: %v %v", c, got.Audit.Sinks, r.Problems)
 		}

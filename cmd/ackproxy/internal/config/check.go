@@ -10,8 +10,8 @@ import (
 	"github.com/ackproxy/ackproxy/policy/audit"
 )
 
-// at returns the source of the first path that has one.
-func (l *loader) at(paths ...string) (origin, string) {
+// firstOrigin returns the source of the first path that has one.
+func (l *loader) firstOrigin(paths ...string) (origin, string) {
 	for _, p := range paths {
 		if o, ok := l.origins[p]; ok {
 			return o, p
@@ -20,16 +20,18 @@ func (l *loader) at(paths ...string) (origin, string) {
 	return origin{}, paths[0]
 }
 
-// check finds errors that concern several settings.
-func (l *loader) check() {
-	if len(l.config.Upstream.Bootstrap) == 0 && !l.failed("upstream.bootstrap") {
-		o, path := l.at("upstream.bootstrap")
-		l.add(o, path, "no broker is given", "write [host:port]")
+// checkAllSettings finds errors that concern several settings.
+func (l *loader) checkAllSettings() {
+	if len(l.config.Upstream.Bootstrap) == 0 && !l.hasProblemUnder("upstream.bootstrap") {
+		o, path := l.firstOrigin("upstream.bootstrap")
+		l.addProblem(o, path, "no broker is given", "write [host:port]")
 	}
 	if claim := l.config.Protocol.OAuthPrincipalClaim; claim == "" || strings.ContainsAny(claim, " \t") {
-		o, path := l.at("protocol.oauth_principal_claim")
-		l.add(o, path, fmt.Sprintf("%q is not the name of a claim", claim), "write one name, such as sub or preferred_username")
+		o, path := l.firstOrigin("protocol.oauth_principal_claim")
+		l.addProblem(o, path, fmt.Sprintf("%q is not the name of a claim", claim),
+			"write one name, such as sub or preferred_username")
 	}
+
 	l.checkAddresses()
 	l.checkGateway()
 	l.checkTLS()
@@ -37,8 +39,8 @@ func (l *loader) check() {
 	l.checkPolicies()
 }
 
-// failed reports whether there is already a problem with path, or with a setting below it.
-func (l *loader) failed(path string) bool {
+// hasProblemUnder reports whether there is already a problem with path, or with a setting below it.
+func (l *loader) hasProblemUnder(path string) bool {
 	for _, p := range l.report.Problems {
 		if len(p.Key) >= len(path) && p.Key[:len(path)] == path {
 			return true
@@ -55,48 +57,53 @@ func (l *loader) checkAddresses() {
 	if err != nil {
 		return
 	}
-	if clash(listen, string(c.Admin.Listen)) && port != "0" {
-		o, path := l.at("admin.listen", "listen.bootstrap")
-		l.add(o, path, "the admin server has the same address as listen.bootstrap, "+listen, "give them different ports")
+
+	if listenAddressesConflict(listen, string(c.Admin.Listen)) && port != "0" {
+		o, path := l.firstOrigin("admin.listen", "listen.bootstrap")
+		l.addProblem(o, path, "the admin server has the same address as listen.bootstrap, "+listen,
+			"give them different ports")
 	}
+
 	for i, u := range c.Upstream.Bootstrap {
-		if same(listen, string(u)) {
-			o, path := l.at(fmt.Sprintf("upstream.bootstrap[%d]", i), "upstream.bootstrap", "listen.bootstrap")
-			l.add(o, path, "the upstream "+string(u)+" is the proxy's own listener", "write the address of a broker")
+		if isSameAddress(listen, string(u)) {
+			o, path := l.firstOrigin(fmt.Sprintf("upstream.bootstrap[%d]", i), "upstream.bootstrap", "listen.bootstrap")
+			l.addProblem(o, path, "the upstream "+string(u)+" is the proxy's own listener",
+				"write the address of a broker")
 		}
 	}
+
 	if c.Listen.Mode != ModeSNI {
 		l.checkBrokerPorts(host, port)
 		l.checkAdvertise(host)
 	}
 }
 
-func loopback(host string) bool {
+func isLoopbackHost(host string) bool {
 	ip := net.ParseIP(host)
-	return host == "localhost" || ip != nil && ip.IsLoopback()
+	return host == "localhost" || (ip != nil && ip.IsLoopback())
 }
 
-// same reports whether two addresses are equal, as far as that is clear without DNS.
-func same(a, b string) bool {
+// isSameAddress reports whether two addresses are equal, as far as that is clear without DNS.
+func isSameAddress(a, b string) bool {
 	ha, pa, errA := net.SplitHostPort(a)
 	hb, pb, errB := net.SplitHostPort(b)
 	if errA != nil || errB != nil || pa != pb {
 		return false
 	}
-	return ha == hb || loopback(ha) && loopback(hb)
+	return ha == hb || (isLoopbackHost(ha) && isLoopbackHost(hb))
 }
 
-// clash reports whether two listeners cannot use these addresses at the same time.
-func clash(a, b string) bool {
+// listenAddressesConflict reports whether two listeners cannot use these addresses at the same time.
+func listenAddressesConflict(a, b string) bool {
 	ha, pa, errA := net.SplitHostPort(a)
 	hb, pb, errB := net.SplitHostPort(b)
 	isSamePort := errA == nil && errB == nil && pa == pb
-	return same(a, b) || (isSamePort && (everywhere(ha) || everywhere(hb)))
+	return isSameAddress(a, b) || (isSamePort && (isWildcardHost(ha) || isWildcardHost(hb)))
 }
 
-func everywhere(host string) bool {
+func isWildcardHost(host string) bool {
 	ip := net.ParseIP(host)
-	return host == "" || ip != nil && ip.IsUnspecified()
+	return host == "" || (ip != nil && ip.IsUnspecified())
 }
 
 // checkSinks finds sinks that write to the same place, including those of audit policies.
@@ -105,27 +112,33 @@ func (l *loader) checkSinks() {
 	var paths []string
 	add := func(sinks []audit.Sink, path string) {
 		for i, s := range sinks {
-			if at := fmt.Sprintf("%s[%d]", path, i); !l.failed(at) {
+			if at := fmt.Sprintf("%s[%d]", path, i); !l.hasProblemUnder(at) {
 				all = append(all, s)
 				paths = append(paths, at)
 			}
 		}
 	}
+
 	add(l.config.Audit.Sinks, "audit.sinks")
 	if s, ok := l.addExtraSink(); ok {
 		all = append(all, s)
 		paths = append(paths, extraSink)
 	}
+
 	for i, p := range l.config.Policies {
-		if p.Implementation() == "audit" && !l.failed(policyPath(i, "config")) {
+		if p.Implementation() == "audit" && !l.hasProblemUnder(policySettingPath(i, "config")) {
 			sinks, _ := audit.ReadConfig(p.Config) // checkPolicies reports the errors
-			add(sinks, policyPath(i, "config.sinks"))
+			add(sinks, policySettingPath(i, "config.sinks"))
 		}
 	}
-	for _, err := range Mistakes(audit.CheckSinks(all)) {
+
+	for _, err := range SplitConfigErrors(audit.CheckSinks(all)) {
 		i, _ := strconv.Atoi(strings.Trim(err.Key, "[]"))
-		l.add(l.around(paths[i]), paths[i], err.Problem, err.Hint)
+		l.addProblem(l.nearestOrigin(paths[i]), paths[i], err.Problem, err.Hint)
 	}
+
 	l.checkAuditStorage(all, paths)
-	l.config.Audit.Sinks = slices.DeleteFunc(l.config.Audit.Sinks, func(s audit.Sink) bool { return s.Type == audit.None })
+	l.config.Audit.Sinks = slices.DeleteFunc(l.config.Audit.Sinks, func(s audit.Sink) bool {
+		return s.Type == audit.None
+	})
 }

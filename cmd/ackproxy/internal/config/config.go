@@ -1,4 +1,6 @@
-// Package config reads the settings of ackproxy. Environment variables override the YAML file, and flags override both. The package reports all errors at once, with their positions. It opens no sockets and never ends the process. Start with Config and Load.
+// Package config reads the settings of ackproxy. Environment variables override the YAML file, and flags override both.
+// The package reports all errors at once, with their positions. It opens no sockets and never ends the process. Start
+// with Config and Load.
 package config
 
 import (

@@ -19,31 +19,40 @@ func (l *loader) addExtraPolicy() {
 	if c.ExtraPolicy == "" || c.ExtraPolicy == "none" {
 		return
 	}
-	source := l.around(extraPolicy)
+
+	source := l.nearestOrigin(extraPolicy)
 	read, mistakes := settings.Read[Policy]([]byte(c.ExtraPolicy))
-	for _, m := range Mistakes(mistakes.Err()) {
-		l.add(source, extraPolicy, strings.TrimPrefix(m.Key+": "+m.Problem, ": "), cmp.Or(m.Hint, "write {name: dlq, builtin: dlq}, or none"))
+	for _, m := range SplitConfigErrors(mistakes.Err()) {
+		l.addProblem(source, extraPolicy, strings.TrimPrefix(m.Key+": "+m.Problem, ": "),
+			cmp.Or(m.Hint, "write {name: dlq, builtin: dlq}, or none"))
 	}
+
 	same := func(p Policy) bool { return p.Implementation() != "" && p.Implementation() == read.Implementation() }
 	if mistakes.Err() != nil {
 		return
 	}
+
 	if slices.ContainsFunc(c.Policies, same) {
 		for i, p := range c.Policies {
 			if same(p) {
-				c.Policies[i].Config = inheritPayload(p.Config, read.Config)
+				c.Policies[i].Config = inheritPayloadSetting(p.Config, read.Config)
 			}
 		}
 		return
 	}
+
 	// The variable takes the place of a file, so that an error keeps its path inside the policy.
-	l.origins[policyPath(len(c.Policies), "")] = origin{file: cmp.Or(source.key, source.file), line: source.line, column: source.column}
+	l.origins[policySettingPath(len(c.Policies), "")] = origin{
+		file:   cmp.Or(source.key, source.file),
+		line:   source.line,
+		column: source.column,
+	}
 	c.Policies = append(c.Policies, *read)
 }
 
-// inheritPayload gives a policy the setting payload of the one that it replaces, unless it has its own. Otherwise a pod
-// that only chooses its topic would store the personal data that the chart leaves out.
-func inheritPayload(own, replaced json.RawMessage) json.RawMessage {
+// inheritPayloadSetting gives a policy the setting payload of the one that it replaces, unless it has its own.
+// Otherwise a pod that only chooses its topic would store the personal data that the chart leaves out.
+func inheritPayloadSetting(own, replaced json.RawMessage) json.RawMessage {
 	var ours, theirs map[string]json.RawMessage
 	if json.Unmarshal(replaced, &theirs) != nil || theirs["payload"] == nil {
 		return own

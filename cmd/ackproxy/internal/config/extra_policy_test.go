@@ -14,7 +14,8 @@ func TestExtraPolicy(t *testing.T) {
 		{"policies: [{name: own, builtin: chaos}]", extra, "[own]", ""},
 		{"", "none", "[]", ""},
 		{"", "dlq", "[]", "environment: ACKPROXY_EXTRA_POLICY: "},
-		{"", "{name: a, builtin: audit, config: {sink: []}}", "[a]", "ACKPROXY_EXTRA_POLICY: policies[0].config.sink: unknown key"},
+		{"", "{name: a, builtin: audit, config: {sink: []}}", "[a]",
+			"ACKPROXY_EXTRA_POLICY: policies[0].config.sink: unknown key"},
 	} {
 		got, r := load(t, c.file, Sources{Environ: []string{"ACKPROXY_EXTRA_POLICY=" + c.extra}, Builtins: builtins})
 		var names []string
@@ -22,7 +23,8 @@ func TestExtraPolicy(t *testing.T) {
 			names = append(names, p.Name)
 		}
 		problems := strings.Join(lines(r.Problems), "\n")
-		if fmt.Sprint(names) != c.names || !strings.HasPrefix(problems, c.problem) || (problems == "") != (c.problem == "") {
+		if fmt.Sprint(names) != c.names || !strings.HasPrefix(problems, c.problem) ||
+			(problems == "") != (c.problem == "") {
 			t.Errorf("%+v: %v, %s", c, names, problems)
 		}
 	}
@@ -35,7 +37,10 @@ func TestOwnPolicyKeepsPayloadOfExtraPolicy(t *testing.T) {
 		", config: {payload: full}": `{"payload":"full"}`,
 	} {
 		got, _ := load(t, "policies: [{name: own, builtin: dlq"+own+"}]",
-			Sources{Environ: []string{"ACKPROXY_EXTRA_POLICY={name: dlq, builtin: dlq, config: {payload: omitted, infer: true}}"}, Builtins: builtins})
+			Sources{
+				Environ:  []string{"ACKPROXY_EXTRA_POLICY={name: dlq, builtin: dlq, config: {payload: omitted, infer: true}}"},
+				Builtins: builtins,
+			})
 		if len(got.Policies) != 1 || string(got.Policies[0].Config) != want {
 			t.Errorf("%q: %s", own, got.Policies[0].Config)
 		}

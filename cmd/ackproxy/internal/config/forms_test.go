@@ -16,6 +16,7 @@ func TestFormsOfAFile(t *testing.T) {
 	if want.State.Dir != "é a\tb" {
 		t.Fatalf("%q", want.State.Dir)
 	}
+
 	for _, text := range []string{
 		clean, "%YAML 1.2\n---\n" + clean + "...\n", "---\n" + clean + "---\n# end", "# caf\xe9\n" + clean,
 		"state:\n    dir:   \"é\n      a\tb\"  \n\nupstream:\n    bootstrap: a:1, b:2,",
@@ -43,7 +44,8 @@ func TestSchemes(t *testing.T) {
 	} {
 		config, r := load(t, c.file, Sources{Environ: []string{"ACKPROXY_UPSTREAM_BOOTSTRAP=" + c.variable}})
 		u := config.Upstream
-		if got := fmt.Sprintln(u.Bootstrap, u.Nodes, u.HostPattern, u.TLS.Enabled, lines(r.Problems)); !strings.Contains(got, c.want) {
+		if got := fmt.Sprintln(u.Bootstrap, u.Nodes, u.HostPattern, u.TLS.Enabled,
+			lines(r.Problems)); !strings.Contains(got, c.want) {
 			t.Errorf("%+v: got %s, want %q in it", c, got, c.want)
 		}
 	}
@@ -74,13 +76,20 @@ func TestVariablesInPolicies(t *testing.T) {
 		User     string `yaml:"user" expand:"text"`
 		Password string `yaml:"password"`
 	}
-	c, r := load(t, "policies:\n- {name: a, builtin: b, config: &c {password: '${A}', user: '${A}'}}\n- {name: p, plugin: {path: /p}, config: *c}\n"+
-		"- {name: c, builtin: b, config: {user: '${B}'}}",
-		Sources{Environ: []string{"A=1"}, Builtins: map[string]Builtin{"b": {Settings: login{}, Check: func(*Policy, *Config) error { return nil }}}})
-	if got := fmt.Sprintf("%s %s", c.Policies[0].Config, c.Policies[1].Config); got != `{"password":"${A}","user":"1"} {"password":"${A}","user":"${A}"}` {
+
+	c, r := load(t,
+		"policies:\n- {name: a, builtin: b, config: &c {password: '${A}', user: '${A}'}}\n- {name: p, plugin: {path: /p}, config: *c}\n"+
+			"- {name: c, builtin: b, config: {user: '${B}'}}",
+		Sources{
+			Environ:  []string{"A=1"},
+			Builtins: map[string]Builtin{"b": {Settings: login{}, Check: func(*Policy, *Config) error { return nil }}},
+		})
+	if got := fmt.Sprintf("%s %s", c.Policies[0].Config,
+		c.Policies[1].Config); got != `{"password":"${A}","user":"1"} {"password":"${A}","user":"${A}"}` {
 		t.Error(got)
 	}
-	if got := fmt.Sprint(lines(r.Problems)); !strings.Contains(got, "c.yaml:4:34: policies[2].config.user: the variable B is not set") {
+	if got := fmt.Sprint(lines(r.Problems)); !strings.Contains(got,
+		"c.yaml:4:34: policies[2].config.user: the variable B is not set") {
 		t.Error(got)
 	}
 }
@@ -92,7 +101,8 @@ func TestLiteralDirectoryStaysInUse(t *testing.T) {
 	}
 	for _, environ := range [][]string{nil, {"D=other"}} {
 		c, r := Load(Sources{File: "c.yaml", Environ: environ})
-		if c.State.Dir != "${D}/ackproxy" || len(r.Problems) > 0 || !strings.Contains(fmt.Sprint(lines(r.Warnings)), "stays in use") {
+		if c.State.Dir != "${D}/ackproxy" || len(r.Problems) > 0 ||
+			!strings.Contains(fmt.Sprint(lines(r.Warnings)), "stays in use") {
 			t.Errorf("%q, %+v", c.State.Dir, r)
 		}
 	}
@@ -118,8 +128,14 @@ func TestAdvertiseFollowsTheListener(t *testing.T) {
 }
 
 func TestPortsByID(t *testing.T) {
-	for port, want := range map[string]string{"19102": "19102 []", "19101": "the port of broker 1,", "9464": "the port of admin.listen", "0": "out of range"} {
-		c, r := load(t, "upstream: {nodes: {1: a:1, 100001: b:1}}\nlisten: {broker_ports: {nodes: {100001: "+port+"}}}", Sources{})
+	for port, want := range map[string]string{
+		"19102": "19102 []",
+		"19101": "the port of broker 1,",
+		"9464":  "the port of admin.listen",
+		"0":     "out of range",
+	} {
+		c, r := load(t, "upstream: {nodes: {1: a:1, 100001: b:1}}\nlisten: {broker_ports: {nodes: {100001: "+port+"}}}",
+			Sources{})
 		if got := fmt.Sprint(c.Listen.BrokerPorts.ByID()[100001], lines(r.Problems)); !strings.Contains(got, want) {
 			t.Errorf("port %s: got %s, want %q in it", port, got, want)
 		}

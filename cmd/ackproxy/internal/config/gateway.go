@@ -53,12 +53,15 @@ func (n *Network) UnmarshalText(b []byte) error {
 		p, err = a.Prefix(a.BitLen())
 	}
 	if err != nil {
-		return settings.InvalidValuef("write one network or address in each entry, as in [10.0.0.0/24, 10.1.0.7]", "%q is not a network", text)
+		return settings.InvalidValuef("write one network or address in each entry, as in [10.0.0.0/24, 10.1.0.7]",
+			"%q is not a network", text)
 	}
+
 	p = p.Masked()
 	if p.Addr().Is4In6() { // the proxy compares IPv4 addresses in their short form
 		p = netip.PrefixFrom(p.Addr().Unmap(), p.Bits()-96)
 	}
+
 	*n = Network(p.String())
 	return nil
 }
@@ -75,7 +78,8 @@ func (d *Domain) UnmarshalText(b []byte) error {
 	text := strings.Trim(strings.TrimPrefix(strings.ToLower(strings.TrimSpace(string(b))), "*."), ".")
 	isDomain := len(text) <= maxDomain && domainName.MatchString(text+".") && net.ParseIP(text) == nil
 	if text != "" && !isDomain {
-		return settings.InvalidValuef("write a DNS name in ASCII, without port or scheme, as in kafka.example.com", "%q is not a domain", b)
+		return settings.InvalidValuef("write a DNS name in ASCII, without port or scheme, as in kafka.example.com",
+			"%q is not a domain", b)
 	}
 	*d = Domain(text)
 	return nil
@@ -96,12 +100,14 @@ func (c Config) ServerNames(brokers ...int32) []string {
 	if sni == nil {
 		return []string{string(c.Listen.Advertise)}
 	}
+
 	ids := slices.AppendSeq(slices.Clone(brokers), maps.Keys(c.Upstream.Nodes))
 	slices.Sort(ids)
 	names := []string{sni.BootstrapHost()}
 	for _, id := range slices.Compact(ids) {
 		names = append(names, sni.BrokerHost(id))
 	}
+
 	if len(ids) == 0 {
 		names = append(names, "*."+sni.Domain)
 	}
@@ -112,36 +118,41 @@ func (c Config) ServerNames(brokers ...int32) []string {
 func (l *loader) checkGateway() {
 	listen := &l.config.Listen
 	if slices.ContainsFunc(listen.ProxyProtocol.Prefixes(), func(p netip.Prefix) bool { return p.Bits() == 0 }) {
-		o, path := l.at("listen.proxy_protocol.trusted_networks")
-		l.warn(o, path, "everybody who reaches the port can claim any address", "write only the networks of the load balancers")
+		o, path := l.firstOrigin("listen.proxy_protocol.trusted_networks")
+		l.warnAt(o, path, "everybody who reaches the port can claim any address",
+			"write only the networks of the load balancers")
 	}
+
 	if listen.Mode == ModeSNI {
 		l.checkSNI()
-	} else if listen.SNI != (SNI{}) && !l.failed("listen.mode") {
-		o, path := l.at("listen.sni.domain", "listen.sni.port")
-		l.warn(o, path, "has no effect in the mode ports", "write listen.mode: sni")
+	} else if listen.SNI != (SNI{}) && !l.hasProblemUnder("listen.mode") {
+		o, path := l.firstOrigin("listen.sni.domain", "listen.sni.port")
+		l.warnAt(o, path, "has no effect in the mode ports", "write listen.mode: sni")
 	}
 }
 
 func (l *loader) checkSNI() {
 	listen, defaults := &l.config.Listen, Defaults().Listen
-	o, path := l.at("listen.mode")
-	if listen.SNI.Domain == "" && !l.failed("listen.sni") {
-		l.add(o, path, "the mode sni needs a domain", "set listen.sni.domain, as in kafka.example.com")
+	o, path := l.firstOrigin("listen.mode")
+	if listen.SNI.Domain == "" && !l.hasProblemUnder("listen.sni") {
+		l.addProblem(o, path, "the mode sni needs a domain", "set listen.sni.domain, as in kafka.example.com")
 	}
+
 	if !listen.TLS.Enabled() {
-		l.add(o, path, "the mode sni needs TLS", "set listen.tls.cert and listen.tls.key")
+		l.addProblem(o, path, "the mode sni needs TLS", "set listen.tls.cert and listen.tls.key")
 	} else if listen.TLS.Optional {
-		o, path := l.at("listen.tls.optional")
-		l.add(o, path, "clients without TLS send no server name, which the mode sni needs", "remove the setting")
+		o, path := l.firstOrigin("listen.tls.optional")
+		l.addProblem(o, path, "clients without TLS send no server name, which the mode sni needs", "remove the setting")
 	}
+
 	for key, changed := range map[string]bool{
 		"listen.advertise":          listen.Advertise != defaults.Advertise,
 		"listen.broker_ports.base":  listen.BrokerPorts.Base != defaults.BrokerPorts.Base,
 		"listen.broker_ports.nodes": len(listen.BrokerPorts.Nodes) > 0,
 	} {
 		if changed {
-			l.warn(l.around(key), key, "has no effect in the mode sni", "clients are told the domain and the port in listen.sni")
+			l.warnAt(l.nearestOrigin(key), key, "has no effect in the mode sni",
+				"clients are told the domain and the port in listen.sni")
 		}
 	}
 }

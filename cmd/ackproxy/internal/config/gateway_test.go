@@ -23,12 +23,18 @@ func TestGatewaySettings(t *testing.T) {
 		"limits: {max_connections: -1}":                                  "out of range",
 	} {
 		c, r := load(t, "listen: {"+listen+"}", Sources{})
-		if got := fmt.Sprint(c.Listen.SNI, c.Listen.ProxyProtocol.Prefixes(), lines(r.Problems), lines(r.Warnings)); !strings.Contains(got, want) {
+		if got := fmt.Sprint(c.Listen.SNI, c.Listen.ProxyProtocol.Prefixes(), lines(r.Problems),
+			lines(r.Warnings)); !strings.Contains(got, want) {
 			t.Errorf("%s: got %s, want %q in it", listen, got, want)
 		}
 	}
-	c, r := Load(Sources{Environ: []string{"ACKPROXY_LISTEN_PROXY_PROTOCOL_TRUSTED_NETWORKS=10.0.0.0/8, ::1", "ACKPROXY_LISTEN_LIMITS_MAX_CONNECTIONS=7"}})
-	if got := fmt.Sprint(c.Listen.ProxyProtocol.Prefixes(), c.Listen.Limits.Total, r.Problems); got != "[10.0.0.0/8 ::1/128] 7 []" {
+
+	c, r := Load(Sources{
+		Environ: []string{"ACKPROXY_LISTEN_PROXY_PROTOCOL_TRUSTED_NETWORKS=10.0.0.0/8, ::1",
+			"ACKPROXY_LISTEN_LIMITS_MAX_CONNECTIONS=7"},
+	})
+	if got := fmt.Sprint(c.Listen.ProxyProtocol.Prefixes(), c.Listen.Limits.Total,
+		r.Problems); got != "[10.0.0.0/8 ::1/128] 7 []" {
 		t.Error(got)
 	}
 }

@@ -23,7 +23,11 @@ const ValidatePrefix = Prefix + "VALIDATE_"
 func Settings() (all []Setting) {
 	for _, k := range settings.Keys(Config{}) {
 		if k.Plain {
-			all = append(all, Setting{k.Name, Prefix + strings.ToUpper(strings.ReplaceAll(k.Name, ".", "_")), k.Default})
+			all = append(all, Setting{
+				Path:    k.Name,
+				Env:     Prefix + strings.ToUpper(strings.ReplaceAll(k.Name, ".", "_")),
+				Default: k.Default,
+			})
 		}
 	}
 	return all

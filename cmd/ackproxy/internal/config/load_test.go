@@ -41,14 +41,18 @@ var builtins = map[string]Builtin{
 
 // The settings of a policy are passed on as JSON, whatever YAML syntax they use.
 func TestRaw(t *testing.T) {
-	c, r := load(t, "policies:\n  - name: p\n    builtin: any\n    config:\n      a: &x [kafka:9092, 0x10, 1.5, true, ~, 'yes']\n      1: *x\n      t: |\n        text\n",
+	c, r := load(t,
+		"policies:\n  - name: p\n    builtin: any\n    config:\n      a: &x [kafka:9092, 0x10, 1.5, true, ~, 'yes']\n      1: *x\n      t: |\n        text\n",
 		Sources{Builtins: map[string]Builtin{"any": {Check: func(*Policy, *Config) error { return nil }}}})
 	want := `{"1":["kafka:9092",16,1.5,true,null,"yes"],"a":["kafka:9092",16,1.5,true,null,"yes"],"t":"text\n"}`
 	if len(r.Problems) > 0 || len(c.Policies) != 1 || string(c.Policies[0].Config) != want {
 		t.Errorf("%v\nwant %v\n%v", c.Policies, want, lines(r.Problems))
 	}
-	_, r = load(t, "policies: [{name: p, builtin: any, config: {a: &a [1,1,1,1,1,1,1,1,1,1], b: &b [*a,*a,*a,*a,*a,*a,*a,*a,*a,*a], "+
-		"c: &c [*b,*b,*b,*b,*b,*b,*b,*b,*b,*b], d: &d [*c,*c,*c,*c,*c,*c,*c,*c,*c,*c], e: &e [*d,*d,*d,*d,*d,*d,*d,*d,*d,*d]}}]\n", Sources{})
+
+	_, r = load(t,
+		"policies: [{name: p, builtin: any, config: {a: &a [1,1,1,1,1,1,1,1,1,1], b: &b [*a,*a,*a,*a,*a,*a,*a,*a,*a,*a], "+
+			"c: &c [*b,*b,*b,*b,*b,*b,*b,*b,*b,*b], d: &d [*c,*c,*c,*c,*c,*c,*c,*c,*c,*c], e: &e [*d,*d,*d,*d,*d,*d,*d,*d,*d,*d]}}]\n",
+		Sources{})
 	if got := strings.Join(lines(r.Problems), "\n"); !strings.Contains(got, "there are more than 100000 values") {
 		t.Error(got)
 	}
@@ -72,15 +76,20 @@ func TestProblems(t *testing.T) {
 		{"one node by two names", "upstream: {nodes: {1: a:1, 01: b:1}}\n",
 			"c.yaml:1:28: upstream.nodes.01: the key is written twice (keep one, the first is in line 1)"},
 		{"byte order mark", "\ufefflog: {level: warn}\n", ""},
-		{"all at once", "listen:\n  mode: tls\n  bootstrap: localhost\nprotocol:\n  max_frame: 100MB\n  header_timeout: 10\n", strings.Join([]string{
-			`c.yaml:2:9: listen.mode: "tls" is not a value of this setting (write ports or sni)`,
-			`c.yaml:3:14: listen.bootstrap: "localhost": missing port in address (write host:port, as in kafka-1:9092 or [::1]:9092)`,
-			"c.yaml:5:14: protocol.max_frame: the size 100MB has the unit MB (write 100MiB; 1MiB is 1048576 bytes)",
-			"c.yaml:6:19: protocol.header_timeout: the duration 10 has no unit (write 10s, or another of ms, s, m, h, d)"}, "\n")},
-		{"no mode", "listen: {mode: port}\n", `c.yaml:1:16: listen.mode: "port" is not a value of this setting (write ports or sni)`},
-		{"kafka sink", "audit: {sinks: [{type: kafka}]}\n", "c.yaml:1:17: audit.sinks[0]: the kafka sink has no topic (write {type: kafka, topic: ackproxy.audit})"},
+		{"all at once",
+			"listen:\n  mode: tls\n  bootstrap: localhost\nprotocol:\n  max_frame: 100MB\n  header_timeout: 10\n",
+			strings.Join([]string{
+				`c.yaml:2:9: listen.mode: "tls" is not a value of this setting (write ports or sni)`,
+				`c.yaml:3:14: listen.bootstrap: "localhost": missing port in address (write host:port, as in kafka-1:9092 or [::1]:9092)`,
+				"c.yaml:5:14: protocol.max_frame: the size 100MB has the unit MB (write 100MiB; 1MiB is 1048576 bytes)",
+				"c.yaml:6:19: protocol.header_timeout: the duration 10 has no unit (write 10s, or another of ms, s, m, h, d)"}, "\n")},
+		{"no mode", "listen: {mode: port}\n",
+			`c.yaml:1:16: listen.mode: "port" is not a value of this setting (write ports or sni)`},
+		{"kafka sink", "audit: {sinks: [{type: kafka}]}\n",
+			"c.yaml:1:17: audit.sinks[0]: the kafka sink has no topic (write {type: kafka, topic: ackproxy.audit})"},
 		{"policies", "policies:\n  - {name: dlq, builtin: chaos}\n  - {name: dlq, builtin: chaox}\n  - {plugin: {path: p, sha256: 12}, on_failure: drop}\n  - {name: x}\n" +
-			"  - {name: y, plugin: {path: /no/such, sha256: \"" + strings.Repeat("0", 64) + "\", files: [{path: f}]}}\n", strings.Join([]string{
+			"  - {name: y, plugin: {path: /no/such, sha256: \"" + strings.Repeat("0", 64) +
+			"\", files: [{path: f}]}}\n", strings.Join([]string{
 			"c.yaml:3:12: policies[1].name: policies[0] has the same name, dlq (give each policy its own name)",
 			"c.yaml:3:26: policies[1].builtin: there is no built-in policy chaox (the nearest is chaos)",
 			"c.yaml:4:5: policies[2].name: the policy has no name (write one: the audit log uses it)",
@@ -93,43 +102,49 @@ func TestProblems(t *testing.T) {
 		}, "\n")},
 		{"built-in", "policies:\n  - name: a\n    builtin: audit\n    on_failure: close\n    config:\n      sinks:\n        - {type: file, path: x}\n" +
 			"        - {typ: file,\n           path: 7}\n  - {name: b, builtin: audit, timeout: 1s}\n  - {name: c, builtin: audit, config: {sinks: [{type: file, path: y}]}}\n" +
-			"  - {name: d, builtin: audit, plugin: {path: /x}, config: {<<: 1, x: !y 2}}\n  - {name: e, builtin: zzz}\naudit: {sinks: [{type: file, path: x}, {type: file, path: y}]}\n", strings.Join([]string{
-			"c.yaml:4:17: policies[0].on_failure: audit makes no decisions (remove the key)",
-			"c.yaml:8:12: policies[0].config.sinks[1].typ: unknown key (the nearest known key is sinks[1].type)",
-			"c.yaml:9:12: policies[0].config.sinks[1].path: is a number where text is expected (write it in quotes: \"7\")",
-			"c.yaml:10:5: policies[1].config: the audit log has no sink (write sinks: [{type: file, path: /var/log/ackproxy/more.jsonl}])",
-			"c.yaml:10:40: policies[1].timeout: audit makes no decisions (remove the key)",
-			"c.yaml:11:48: policies[2].config.sinks[0]: two sinks write to file:$DIR/y (give each sink its own destination)",
-			"c.yaml:12:39: policies[3].plugin: the policy has both builtin and plugin (keep one of them)",
-			"c.yaml:12:60: policies[3].config.<<: merge keys are not supported (write the keys themselves)",
-			"c.yaml:12:70: policies[3].config.x: YAML tags are not supported (write the value without !y)",
-			"c.yaml:13:24: policies[4].builtin: there is no built-in policy zzz (write plugin: {path: …, sha256: …})",
-		}, "\n")},
+			"  - {name: d, builtin: audit, plugin: {path: /x}, config: {<<: 1, x: !y 2}}\n  - {name: e, builtin: zzz}\naudit: {sinks: [{type: file, path: x}, {type: file, path: y}]}\n",
+			strings.Join([]string{
+				"c.yaml:4:17: policies[0].on_failure: audit makes no decisions (remove the key)",
+				"c.yaml:8:12: policies[0].config.sinks[1].typ: unknown key (the nearest known key is sinks[1].type)",
+				"c.yaml:9:12: policies[0].config.sinks[1].path: is a number where text is expected (write it in quotes: \"7\")",
+				"c.yaml:10:5: policies[1].config: the audit log has no sink (write sinks: [{type: file, path: /var/log/ackproxy/more.jsonl}])",
+				"c.yaml:10:40: policies[1].timeout: audit makes no decisions (remove the key)",
+				"c.yaml:11:48: policies[2].config.sinks[0]: two sinks write to file:$DIR/y (give each sink its own destination)",
+				"c.yaml:12:39: policies[3].plugin: the policy has both builtin and plugin (keep one of them)",
+				"c.yaml:12:60: policies[3].config.<<: merge keys are not supported (write the keys themselves)",
+				"c.yaml:12:70: policies[3].config.x: YAML tags are not supported (write the value without !y)",
+				"c.yaml:13:24: policies[4].builtin: there is no built-in policy zzz (write plugin: {path: …, sha256: …})",
+			}, "\n")},
 		{"no policies", "policies: []\n", ""},
-		{"enum", "protocol: {unknown_apis: drop, sasl_v0: on, txn_share_acknowledge: {arm: maybe}}\n", strings.Join([]string{
-			`c.yaml:1:26: protocol.unknown_apis: "drop" is not a value of this setting (write pass or hide)`,
-			`c.yaml:1:41: protocol.sasl_v0: "on" is not a value of this setting (write known or relay)`,
-			`c.yaml:1:74: protocol.txn_share_acknowledge.arm: "maybe" is not a value of this setting (write auto, always or never)`}, "\n")},
-		{"wrong types", "listen: [1]\nupstream: {bootstrap: {a: b}}\nstate: {dir: 5}\nadmin: {listen: {a: b}}\n", strings.Join([]string{
-			"c.yaml:1:9: listen: is a list where keys are expected (write mode, bootstrap, advertise, broker_ports, tls, sni, proxy_protocol, limits below it)",
-			"c.yaml:2:23: upstream.bootstrap: is a mapping where a list is expected (write [a, b], or one - a line)",
-			`c.yaml:3:14: state.dir: is a number where text is expected (write it in quotes: "5")`,
-			"c.yaml:4:17: admin.listen: is a mapping where a single value is expected (write one value)"}, "\n")},
+		{"enum", "protocol: {unknown_apis: drop, sasl_v0: on, txn_share_acknowledge: {arm: maybe}}\n",
+			strings.Join([]string{
+				`c.yaml:1:26: protocol.unknown_apis: "drop" is not a value of this setting (write pass or hide)`,
+				`c.yaml:1:41: protocol.sasl_v0: "on" is not a value of this setting (write known or relay)`,
+				`c.yaml:1:74: protocol.txn_share_acknowledge.arm: "maybe" is not a value of this setting (write auto, always or never)`}, "\n")},
+		{"wrong types", "listen: [1]\nupstream: {bootstrap: {a: b}}\nstate: {dir: 5}\nadmin: {listen: {a: b}}\n",
+			strings.Join([]string{
+				"c.yaml:1:9: listen: is a list where keys are expected (write mode, bootstrap, advertise, broker_ports, tls, sni, proxy_protocol, limits below it)",
+				"c.yaml:2:23: upstream.bootstrap: is a mapping where a list is expected (write [a, b], or one - a line)",
+				`c.yaml:3:14: state.dir: is a number where text is expected (write it in quotes: "5")`,
+				"c.yaml:4:17: admin.listen: is a mapping where a single value is expected (write one value)"}, "\n")},
 		{"quoted number", "listen: {broker_ports: {base: \"19100\"}}\n",
 			"c.yaml:1:31: listen.broker_ports.base: is text in quotes where a number is expected (write 19100 without quotes)"},
-		{"ranges", "listen: {broker_ports: {base: 70000}}\nprotocol: {max_in_flight: 0, txn_share_acknowledge: {api_key: 79}}\n", strings.Join([]string{
-			"c.yaml:1:31: listen.broker_ports.base: the port 70000 is out of range (write 1 to 65535)",
-			"c.yaml:2:27: protocol.max_in_flight: the number 0 is out of range (write 1 to 1048576)",
-			"c.yaml:2:63: protocol.txn_share_acknowledge.api_key: the key 79 is ShareAcknowledge (write 80, or the key that your build of Kafka uses, as 95)"}, "\n")},
+		{"ranges", "listen: {broker_ports: {base: 70000}}\nprotocol: {max_in_flight: 0, txn_share_acknowledge: {api_key: 79}}\n",
+			strings.Join([]string{
+				"c.yaml:1:31: listen.broker_ports.base: the port 70000 is out of range (write 1 to 65535)",
+				"c.yaml:2:27: protocol.max_in_flight: the number 0 is out of range (write 1 to 1048576)",
+				"c.yaml:2:63: protocol.txn_share_acknowledge.api_key: the key 79 is ShareAcknowledge (write 80, or the key that your build of Kafka uses, as 95)"}, "\n")},
 		{"no value", "log: {level: }\nupstream:\n  bootstrap:\n  nodes:\npolicies:\n", strings.Join([]string{
 			"c.yaml:1:7: log.level: has no value (write one, or remove the key)",
 			"c.yaml:3:3: upstream.bootstrap: has no value (write one, or remove the key)",
 			"c.yaml:4:3: upstream.nodes: has no value (write one, or remove the key)"}, "\n")},
-		{"no upstream", "upstream: {bootstrap: []}\n", "c.yaml:1:23: upstream.bootstrap: no broker is given (write [host:port])"},
-		{"one bad upstream", "upstream:\n  bootstrap:\n    - https://a:1\n    - :9092\n    - 9092\n", strings.Join([]string{
-			`c.yaml:3:7: upstream.bootstrap[0]: "https://a:1" is not the address of a broker (write host:port, or SSL://host:port for TLS)`,
-			`c.yaml:4:7: upstream.bootstrap[1]: ":9092" has no host (write host:port, as in kafka-1:9092)`,
-			`c.yaml:5:7: upstream.bootstrap[2]: "9092" has no host (write 127.0.0.1:9092)`}, "\n")},
+		{"no upstream", "upstream: {bootstrap: []}\n",
+			"c.yaml:1:23: upstream.bootstrap: no broker is given (write [host:port])"},
+		{"one bad upstream", "upstream:\n  bootstrap:\n    - https://a:1\n    - :9092\n    - 9092\n",
+			strings.Join([]string{
+				`c.yaml:3:7: upstream.bootstrap[0]: "https://a:1" is not the address of a broker (write host:port, or SSL://host:port for TLS)`,
+				`c.yaml:4:7: upstream.bootstrap[1]: ":9092" has no host (write host:port, as in kafka-1:9092)`,
+				`c.yaml:5:7: upstream.bootstrap[2]: "9092" has no host (write 127.0.0.1:9092)`}, "\n")},
 		{"nodes", "upstream: {nodes: {x: a:1, 2: b:0}}\n", strings.Join([]string{
 			`c.yaml:1:20: upstream.nodes.x: "x" is not a number (write a whole number)`,
 			`c.yaml:1:31: upstream.nodes.2: "b:0": the port "0" is out of range (write a port of 1 to 65535)`}, "\n")},
@@ -137,23 +152,30 @@ func TestProblems(t *testing.T) {
 			`c.yaml:1:26: upstream.host_pattern: the pattern "kafka:9092" has no {id} (write it as in kafka-{id}:9092)`},
 		{"advertise", "listen: {advertise: 0.0.0.0}\n",
 			"c.yaml:1:21: listen.advertise: 0.0.0.0 is not an address that clients can connect to (write the name or address that clients use)"},
-		{"itself", "upstream: {bootstrap: [localhost:19092]}\nadmin: {listen: 127.0.0.1:19092}\n", strings.Join([]string{
-			"c.yaml:1:24: upstream.bootstrap[0]: the upstream localhost:19092 is the proxy's own listener (write the address of a broker)",
-			"c.yaml:2:17: admin.listen: the admin server has the same address as listen.bootstrap, 127.0.0.1:19092 (give them different ports)"}, "\n")},
+		{"itself", "upstream: {bootstrap: [localhost:19092]}\nadmin: {listen: 127.0.0.1:19092}\n",
+			strings.Join([]string{
+				"c.yaml:1:24: upstream.bootstrap[0]: the upstream localhost:19092 is the proxy's own listener (write the address of a broker)",
+				"c.yaml:2:17: admin.listen: the admin server has the same address as listen.bootstrap, 127.0.0.1:19092 (give them different ports)"}, "\n")},
 		{"port twice", "listen: {broker_ports: {base: 19091}}\nupstream: {nodes: {1: a:1}}\n",
 			"c.yaml:1:31: listen.broker_ports.base: broker 1 would have the port of listen.bootstrap, 19092 (choose another base)"},
-		{"port of admin", "upstream: {nodes: {4: a:1}}\nlisten: {broker_ports: {base: 29460}}\nadmin: {listen: \":29464\"}\n",
+		{"port of admin",
+			"upstream: {nodes: {4: a:1}}\nlisten: {broker_ports: {base: 29460}}\nadmin: {listen: \":29464\"}\n",
 			"c.yaml:2:31: listen.broker_ports.base: broker 4 would have the port of admin.listen, 29464 (choose another base)"},
 		{"port beyond the last", "upstream: {nodes: {60000: a:1}}\n",
 			"c.yaml:1:27: upstream.nodes.60000: the broker would have the port 79100, which does not exist (give it a port in listen.broker_ports.nodes)"},
-		{"sinks", "audit:\n  sinks:\n    - {type: file}\n    - {path: /x}\n    - {type: file, path: a/../b}\n    - {type: file, path: b}\n    - {type: stdout, path: b}\n", strings.Join([]string{
-			"c.yaml:3:7: audit.sinks[0]: the file sink has no path (write {type: file, path: /var/log/ackproxy/audit.jsonl})",
-			"c.yaml:4:7: audit.sinks[1]: the sink has no type (write {type: stdout} or {type: file, path: …})",
-			"c.yaml:6:7: audit.sinks[3]: two sinks write to file:$DIR/b (give each sink its own destination)",
-			"c.yaml:7:7: audit.sinks[4]: stdout has no path (write {type: stdout}, or {type: file, path: …})"}, "\n")},
-		{"syntax", "listen: {mode: ports\nadmin: 1\n", "c.yaml:2:6: YAML: not valid YAML: did not find expected ',' or '}' (the value begins in line 1)"},
-		{"tab", "listen:\n\tmode: ports\n", "c.yaml:2:1: YAML: not valid YAML: found character that cannot start any token (indent with spaces, not with tabs)"},
-		{"two documents", "log: {level: info}\n---\nlog: {level: info}\n", "c.yaml:3:1: YAML: a second document in the file (keep one document, without ---)"},
+		{"sinks", "audit:\n  sinks:\n    - {type: file}\n    - {path: /x}\n    - {type: file, path: a/../b}\n    - {type: file, path: b}\n    - {type: stdout, path: b}\n",
+			strings.Join([]string{
+				"c.yaml:3:7: audit.sinks[0]: the file sink has no path (write {type: file, path: /var/log/ackproxy/audit.jsonl})",
+				"c.yaml:4:7: audit.sinks[1]: the sink has no type (write {type: stdout} or {type: file, path: …})",
+				"c.yaml:6:7: audit.sinks[3]: two sinks write to file:$DIR/b (give each sink its own destination)",
+				"c.yaml:7:7: audit.sinks[4]: stdout has no path (write {type: stdout}, or {type: file, path: …})"},
+				"\n")},
+		{"syntax", "listen: {mode: ports\nadmin: 1\n",
+			"c.yaml:2:6: YAML: not valid YAML: did not find expected ',' or '}' (the value begins in line 1)"},
+		{"tab", "listen:\n\tmode: ports\n",
+			"c.yaml:2:1: YAML: not valid YAML: found character that cannot start any token (indent with spaces, not with tabs)"},
+		{"two documents", "log: {level: info}\n---\nlog: {level: info}\n",
+			"c.yaml:3:1: YAML: a second document in the file (keep one document, without ---)"},
 		{"alias", "upstream: {bootstrap: [&k \"kafka:9092\"], nodes: {1: *k, 2: *z}}\n",
 			"c.yaml:1:60: YAML: not valid YAML: unknown anchor 'z' referenced (define the anchor before its alias, or write text that begins with * in quotes)"},
 		{"merge", "x: &a {level: warn}\nlog: {<<: *a}\n", strings.Join([]string{
@@ -178,9 +200,14 @@ func TestProblems(t *testing.T) {
 
 func TestPrecedence(t *testing.T) {
 	file := "drain: {timeout: 2s}\nlog: {level: warn}\nupstream: {bootstrap: [file:1]}\nlisten: {broker_ports: {base: 1000}}\n"
-	environ := []string{"ACKPROXY_LOG_LEVEL=error", "ACKPROXY_UPSTREAM_BOOTSTRAP=env:1, env:2", "ACKPROXY_LISTEN_BROKER_PORTS_BASE=2000",
+	environ := []string{"ACKPROXY_LOG_LEVEL=error", "ACKPROXY_UPSTREAM_BOOTSTRAP=env:1, env:2",
+		"ACKPROXY_LISTEN_BROKER_PORTS_BASE=2000",
 		"ACKPROXY_STATE_DIR=", "HOME=/"}
-	c, r := load(t, file, Sources{Environ: environ, Flags: []Flag{{"--broker-ports", "listen.broker_ports.base", "3000"}}})
+
+	c, r := load(t, file, Sources{
+		Environ: environ,
+		Flags:   []Flag{{"--broker-ports", "listen.broker_ports.base", "3000"}},
+	})
 	if len(r.Problems)+len(r.Warnings) > 0 {
 		t.Fatal(lines(r.Problems), lines(r.Warnings))
 	}
@@ -190,6 +217,7 @@ func TestPrecedence(t *testing.T) {
 	if !slices.Equal(c.Upstream.Bootstrap, []settings.HostPort{"env:1", "env:2"}) {
 		t.Errorf("upstream %v", c.Upstream.Bootstrap)
 	}
+
 	if c.State.Dir != Defaults().State.Dir {
 		t.Errorf("an empty variable set state.dir to %q", c.State.Dir)
 	}
@@ -197,10 +225,12 @@ func TestPrecedence(t *testing.T) {
 
 func TestEnvironmentAndFlagProblems(t *testing.T) {
 	_, r := load(t, "log: {level: loud}\n", Sources{
-		Environ: []string{"ACKPROXY_PROTOCOL_MAX_FRAME=5MB", "ACKPROXY_LOG_LEVL=info", "ACKPROXY_PORT=tcp://10.0.0.1:80", "ACKPROXY_ADMIN_LISTEN=x"},
-		Flags:   []Flag{{"--listen", "listen.bootstrap", "a:b"}, {"--advertise", "listen.advertise", ""}},
-		Audit:   []string{"none", "stdout", "file:", "kafka", "jsonl:x"},
+		Environ: []string{"ACKPROXY_PROTOCOL_MAX_FRAME=5MB", "ACKPROXY_LOG_LEVL=info",
+			"ACKPROXY_PORT=tcp://10.0.0.1:80", "ACKPROXY_ADMIN_LISTEN=x"},
+		Flags: []Flag{{"--listen", "listen.bootstrap", "a:b"}, {"--advertise", "listen.advertise", ""}},
+		Audit: []string{"none", "stdout", "file:", "kafka", "jsonl:x"},
 	})
+
 	want := strings.Join([]string{
 		`c.yaml:1:14: log.level: "loud" is not a value of this setting (write trace, debug, info, warn or error)`,
 		`environment: ACKPROXY_ADMIN_LISTEN: "x": missing port in address (write host:port, as in kafka-1:9092 or [::1]:9092, or none)`,
@@ -215,6 +245,7 @@ func TestEnvironmentAndFlagProblems(t *testing.T) {
 	if got := strings.Join(lines(r.Problems), "\n"); got != want {
 		t.Errorf("problems:\n%s\nwant:\n%s", got, want)
 	}
+
 	wantWarnings := strings.Join([]string{
 		"environment: ACKPROXY_LOG_LEVL: unknown variable, ignored (the nearest is ACKPROXY_LOG_LEVEL)",
 	}, "\n")
@@ -228,7 +259,9 @@ func TestReplacedList(t *testing.T) {
 	file := "upstream:\n  bootstrap: [kafka:9092]\n"
 	for want, s := range map[string]Sources{
 		"environment: ACKPROXY_UPSTREAM_BOOTSTRAP": {Environ: []string{"ACKPROXY_UPSTREAM_BOOTSTRAP=127.0.0.1:19092"}},
-		"flags: --upstream":                        {Flags: []Flag{{"--upstream", "upstream.bootstrap", "127.0.0.1:19092"}}},
+		"flags: --upstream": {
+			Flags: []Flag{{"--upstream", "upstream.bootstrap", "127.0.0.1:19092"}},
+		},
 	} {
 		_, r := load(t, file, s)
 		want += ": the upstream 127.0.0.1:19092 is the proxy's own listener (write the address of a broker)"
@@ -254,7 +287,8 @@ func TestEnvironmentHints(t *testing.T) {
 		"ACKPROXY_EDGE_PORT_9092_TCP_PROTO=tcp":            "",
 	} {
 		_, r := load(t, "", Sources{Environ: []string{variable}})
-		if got := strings.Join(lines(r.Warnings), "\n"); !strings.HasSuffix(got, want) || (got == "") != (want == "") || len(r.Problems) > 0 {
+		if got := strings.Join(lines(r.Warnings), "\n"); !strings.HasSuffix(got, want) || (got == "") != (want == "") ||
+			len(r.Problems) > 0 {
 			t.Errorf("%s: %q\nwant %s", variable, got, want)
 		}
 	}
@@ -262,7 +296,10 @@ func TestEnvironmentHints(t *testing.T) {
 
 // An empty flag can turn off the state directory, like the file.
 func TestNoStateDirectory(t *testing.T) {
-	c, r := load(t, "state: {dir: kept}\n", Sources{Environ: []string{"ACKPROXY_STATE_DIR=kept"}, Flags: []Flag{{"--state", "state.dir", ""}}})
+	c, r := load(t, "state: {dir: kept}\n", Sources{
+		Environ: []string{"ACKPROXY_STATE_DIR=kept"},
+		Flags:   []Flag{{"--state", "state.dir", ""}},
+	})
 	if c.State.Dir != "" || len(r.Problems) > 0 {
 		t.Errorf("state.dir: got %q, %v; want it empty, without problems", c.State.Dir, lines(r.Problems))
 	}
@@ -295,7 +332,11 @@ func TestAdvertiseWarning(t *testing.T) {
 
 func TestUnreadableFile(t *testing.T) {
 	t.Chdir(t.TempDir())
-	for file, why := range map[string]string{"none.yaml": "no such file or directory", ".": "is a directory", "/dev/zero": "it is larger than 16 MiB"} {
+	for file, why := range map[string]string{
+		"none.yaml": "no such file or directory",
+		".":         "is a directory",
+		"/dev/zero": "it is larger than 16 MiB",
+	} {
 		_, r := Load(Sources{File: file})
 		want := file + ": the file cannot be read: " + why + " (give an existing file with -c, or none)"
 		if got := strings.Join(lines(r.Problems), "\n"); got != want {

@@ -42,15 +42,18 @@ func ReadMemoryLimit() (MemoryLimit, error) {
 func memoryLimit(cgroup memlimit.Provider, variable int64) (limit MemoryLimit, err error) {
 	bytes, err := cgroup()
 	switch {
-	case errors.Is(err, memlimit.ErrNoLimit), errors.Is(err, memlimit.ErrNoCgroup), errors.Is(err, memlimit.ErrCgroupsNotSupported):
+	case errors.Is(err, memlimit.ErrNoLimit), errors.Is(err, memlimit.ErrNoCgroup),
+		errors.Is(err, memlimit.ErrCgroupsNotSupported):
 		err = nil
 	case err == nil && bytes < math.MaxInt64:
 		limit = ContainerLimit(int64(bytes))
 	}
+
 	variableIsLimit := variable > 0 && variable < math.MaxInt64
 	if variableIsLimit && (limit.Go == 0 || variable < limit.Go) {
 		limit = MemoryLimit{Go: variable}
 	}
+
 	limit.Overridden = variable > 0
 	return limit, err
 }
@@ -78,9 +81,9 @@ func (m MemoryLimit) String() string {
 	return fmt.Sprintf("the memory limit of %d MiB", m.Container>>20)
 }
 
-// forBudgets returns how many bytes the budgets may have together. The rest is for the runtime, connections, the audit
-// log and garbage.
-func (m MemoryLimit) forBudgets() int64 {
-	shared := m.shared()
+// bytesForBudgets returns how many bytes the budgets may have together. The rest is for the runtime, connections, the
+// audit log and garbage.
+func (m MemoryLimit) bytesForBudgets() int64 {
+	shared := m.bytesWithoutPluginOverhead()
 	return shared - min(64<<20, shared/2)
 }

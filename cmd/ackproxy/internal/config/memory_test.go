@@ -25,6 +25,7 @@ func fit(t *testing.T, text string, limit int64, environ ...string) (Config, []d
 	if len(r.Problems) > 0 {
 		t.Fatal(lines(r.Problems))
 	}
+
 	var letters []dlq.Config
 	for _, p := range c.Policies {
 		parsed, err := dlq.ParseWithUpstream(p.Config, c.Upstream.Client())
@@ -42,7 +43,8 @@ func withDLQ(config string) string {
 
 func TestBudgetsFitEveryLimit(t *testing.T) {
 	for _, text := range []string{
-		"", withDLQ(""), "policies: [{name: a, builtin: dlq}]", "policies: [{name: a, builtin: dlq}, {name: b, builtin: dlq}]",
+		"", withDLQ(""), "policies: [{name: a, builtin: dlq}]",
+		"policies: [{name: a, builtin: dlq}, {name: b, builtin: dlq}]",
 		withDLQ("max_record: 2MiB"), "protocol: {keep_records: 4MiB}\n" + withDLQ("memory: 2MiB, max_record: 2MiB"),
 	} {
 		for limit := int64(64); limit < 2000; limit += limit / 3 {
@@ -54,10 +56,12 @@ func TestBudgetsFitEveryLimit(t *testing.T) {
 					sum += c.Protocol.KeepRecords
 				}
 				if d.MaxRecord < mib+64<<10 {
-					t.Errorf("%q in %d MiB: max_record is %d, too small for a record of a broker's default size", text, limit, d.MaxRecord)
+					t.Errorf("%q in %d MiB: max_record is %d, too small for a record of a broker's default size",
+						text, limit, d.MaxRecord)
 				}
 			}
-			if sum > ContainerLimit(limit*mib).forBudgets() || warnings != "" {
+
+			if sum > ContainerLimit(limit*mib).bytesForBudgets() || warnings != "" {
 				t.Errorf("%q in %d MiB: the budgets are %d MiB; %s", text, limit, sum/mib, warnings)
 			}
 		}
@@ -67,18 +71,25 @@ func TestBudgetsFitEveryLimit(t *testing.T) {
 func TestBudgetsThatFitStay(t *testing.T) {
 	for text, limit := range map[string]int64{"": 512, withDLQ(""): 640, withDLQ("memory: 1GiB"): 0} {
 		c, letters, _ := fit(t, text, limit)
-		if c.Protocol != Defaults().Protocol || c.Memory.Lowered != nil || len(letters) > 0 && (letters[0].MaxRecord != 32*mib || c.Policies[0].Timeout != 0) {
+		if c.Protocol != Defaults().Protocol || c.Memory.Lowered != nil ||
+			len(letters) > 0 && (letters[0].MaxRecord != 32*mib || c.Policies[0].Timeout != 0) {
 			t.Errorf("%q in %d MiB: %+v, %+v", text, limit, c.Protocol, c.Memory)
 		}
 	}
+
 	// The default limit of the charts keeps a whole fetch, so it needs no source.
-	if c, _, warnings := fit(t, withDLQ("cluster: {bootstrap: [k:1]}"), 512); c.Protocol.KeepRecords <= usualFetch || c.Protocol.MaxBuffered/4 <= usualFetch || warnings != "" {
+	if c, _, warnings := fit(t, withDLQ("cluster: {bootstrap: [k:1]}"),
+		512); c.Protocol.KeepRecords <= defaultFetchBytes || c.Protocol.MaxBuffered/4 <= defaultFetchBytes ||
+		warnings != "" {
 		t.Errorf("%+v, %s", c.Protocol, warnings)
 	}
 }
 
 func TestTimeToFetchAgain(t *testing.T) {
-	for text, want := range map[string]time.Duration{withDLQ(""): 15 * time.Second, "policies: [{name: a, builtin: dlq, timeout: 3s}]": 3 * time.Second} {
+	for text, want := range map[string]time.Duration{
+		withDLQ(""): 15 * time.Second,
+		"policies: [{name: a, builtin: dlq, timeout: 3s}]": 3 * time.Second,
+	} {
 		if c, _, _ := fit(t, text, 64); c.Policies[0].Timeout != want {
 			t.Errorf("%s: the timeout is %v", text, c.Policies[0].Timeout)
 		}
@@ -91,9 +102,11 @@ func TestBudgetsThatCannotFit(t *testing.T) {
 		limit          int64
 		want           []string
 	}{
-		{"protocol: {max_buffered: 256MiB}", "", 128, []string{"c.yaml:1:", "protocol.max_buffered is 256MiB", "memory limit of 128 MiB"}},
+		{"protocol: {max_buffered: 256MiB}", "", 128,
+			[]string{"c.yaml:1:", "protocol.max_buffered is 256MiB", "memory limit of 128 MiB"}},
 		{withDLQ("memory: 64MiB"), "ACKPROXY_PROTOCOL_KEEP_RECORDS=1GiB", 256,
-			[]string{"environment: ACKPROXY_PROTOCOL_KEEP_RECORDS", "protocol.keep_records is 1GiB, policies[0].config.memory is 64MiB"}},
+			[]string{"environment: ACKPROXY_PROTOCOL_KEEP_RECORDS",
+				"protocol.keep_records is 1GiB, policies[0].config.memory is 64MiB"}},
 		{withDLQ("max_record: 32MiB"), "", 64, []string{"c.yaml:1:", "policies[0].config.max_record is 32MiB"}},
 		{withDLQ(""), "", 24, []string{"too small even for the smallest budgets"}},
 		{withDLQ("cluster: {bootstrap: [k:1]}"), "", 64, []string{"there is no source"}},
@@ -107,6 +120,7 @@ func TestBudgetsThatCannotFit(t *testing.T) {
 			}
 		})
 	}
+
 	c, letters, _ := fit(t, "protocol: {max_buffered: 256MiB}\n"+withDLQ(""), 256)
 	if c.Protocol.MaxBuffered != 256*mib || letters[0].MaxRecord < 8*mib {
 		t.Errorf("max_buffered is %d, max_record %d", c.Protocol.MaxBuffered, letters[0].MaxRecord)
@@ -119,11 +133,13 @@ func TestSizingTable(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, limit := range []int64{64, 128, 256, 512, 640} {
 		alone, _, _ := fit(t, "", limit)
 		c, letters, _ := fit(t, withDLQ(""), limit)
 		row := fmt.Sprintf("| %dMi |", limit)
-		for _, bytes := range []int64{alone.Protocol.MaxBuffered, c.Protocol.MaxBuffered, c.Protocol.KeepRecords, letters[0].Memory, letters[0].MaxRecord, min(c.Memory.LargestBatch, 128*mib)} {
+		for _, bytes := range []int64{alone.Protocol.MaxBuffered, c.Protocol.MaxBuffered, c.Protocol.KeepRecords,
+			letters[0].Memory, letters[0].MaxRecord, min(c.Memory.LargestBatch, 128*mib)} {
 			row += " " + strings.TrimSuffix(fmt.Sprintf("%.1f", math.Floor(float64(bytes)/mib*10)/10), ".0") + " |"
 		}
 		if !strings.Contains(string(page), row) {
@@ -139,20 +155,25 @@ func TestMemoryLimit(t *testing.T) {
 		variable int64
 		want     MemoryLimit
 	}{
-		"cgroup":            {memlimit.Limit(1000 * mib), 0, MemoryLimit{Go: 900 * mib, Container: 1000 * mib}},
-		"small cgroup":      {memlimit.Limit(64 * mib), 0, MemoryLimit{Go: 40 * mib, Container: 64 * mib}},
-		"no limit":          {failing(memlimit.ErrNoLimit), 0, MemoryLimit{}},
-		"no cgroup":         {failing(memlimit.ErrNoCgroup), 0, MemoryLimit{}},
-		"no Linux":          {failing(memlimit.ErrCgroupsNotSupported), 0, MemoryLimit{}},
-		"only GOMEMLIMIT":   {failing(memlimit.ErrNoLimit), 700 * mib, MemoryLimit{Go: 700 * mib, Overridden: true}},
-		"lower GOMEMLIMIT":  {memlimit.Limit(1000 * mib), 700 * mib, MemoryLimit{Go: 700 * mib, Overridden: true}},
-		"higher GOMEMLIMIT": {memlimit.Limit(1000 * mib), 2000 * mib, MemoryLimit{Go: 900 * mib, Container: 1000 * mib, Overridden: true}},
-		"GOMEMLIMIT off":    {failing(memlimit.ErrNoLimit), math.MaxInt64, MemoryLimit{Overridden: true}},
+		"cgroup":           {memlimit.Limit(1000 * mib), 0, MemoryLimit{Go: 900 * mib, Container: 1000 * mib}},
+		"small cgroup":     {memlimit.Limit(64 * mib), 0, MemoryLimit{Go: 40 * mib, Container: 64 * mib}},
+		"no limit":         {failing(memlimit.ErrNoLimit), 0, MemoryLimit{}},
+		"no cgroup":        {failing(memlimit.ErrNoCgroup), 0, MemoryLimit{}},
+		"no Linux":         {failing(memlimit.ErrCgroupsNotSupported), 0, MemoryLimit{}},
+		"only GOMEMLIMIT":  {failing(memlimit.ErrNoLimit), 700 * mib, MemoryLimit{Go: 700 * mib, Overridden: true}},
+		"lower GOMEMLIMIT": {memlimit.Limit(1000 * mib), 700 * mib, MemoryLimit{Go: 700 * mib, Overridden: true}},
+		"higher GOMEMLIMIT": {memlimit.Limit(1000 * mib), 2000 * mib, MemoryLimit{
+			Go:         900 * mib,
+			Container:  1000 * mib,
+			Overridden: true,
+		}},
+		"GOMEMLIMIT off": {failing(memlimit.ErrNoLimit), math.MaxInt64, MemoryLimit{Overridden: true}},
 	} {
 		if got, err := memoryLimit(c.cgroup, c.variable); got != c.want || err != nil {
 			t.Errorf("%s: got %#v, %v; want %#v", name, got, err, c.want)
 		}
 	}
+
 	torn := errors.New("a torn file")
 	if got, err := memoryLimit(failing(torn), 700*mib); got.Go != 700*mib || !errors.Is(err, torn) {
 		t.Errorf("%#v, %v", got, err)
@@ -172,7 +193,11 @@ func TestStockPluginSharesTheLimit(t *testing.T) {
 
 func TestApplyMemoryLimit(t *testing.T) {
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(-1))
-	for limit, want := range map[MemoryLimit]int64{{}: 9 << 30, {Go: 4 << 30}: 2 << 30, {Go: 4 << 30, Overridden: true}: 9 << 30} {
+	for limit, want := range map[MemoryLimit]int64{
+		{}:                              9 << 30,
+		{Go: 4 << 30}:                   2 << 30,
+		{Go: 4 << 30, Overridden: true}: 9 << 30,
+	} {
 		debug.SetMemoryLimit(9 << 30)
 		limit.Apply(0.5)
 		if got := debug.SetMemoryLimit(-1); got != want {

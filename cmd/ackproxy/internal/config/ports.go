@@ -23,8 +23,8 @@ func (p *BasePort) UnmarshalText(b []byte) error {
 	return (*settings.Port)(p).UnmarshalText(b)
 }
 
-// Of returns the port of a broker, or 0 for any free one. It can be above 65535.
-func (p BrokerPorts) Of(id int32) int {
+// PortOf returns the port of a broker, or 0 for any free one. It can be above 65535.
+func (p BrokerPorts) PortOf(id int32) int {
 	if port, ok := p.Nodes[id]; ok {
 		return int(port)
 	}
@@ -49,28 +49,37 @@ func (l *loader) checkBrokerPorts(host, port string) {
 	taken := map[int]int32{}
 	ids := slices.AppendSeq(slices.Collect(maps.Keys(c.Upstream.Nodes)), maps.Keys(c.Listen.BrokerPorts.Nodes))
 	slices.Sort(ids)
+
 	for _, id := range slices.Compact(ids) {
-		own := c.Listen.BrokerPorts.Of(id)
+		brokerPort := c.Listen.BrokerPorts.PortOf(id)
 		node := fmt.Sprint("upstream.nodes.", id)
-		address := net.JoinHostPort(host, strconv.Itoa(own))
-		o, path := l.at(fmt.Sprint("listen.broker_ports.nodes.", id), "listen.broker_ports.base", node)
+		address := net.JoinHostPort(host, strconv.Itoa(brokerPort))
+		o, path := l.firstOrigin(fmt.Sprint("listen.broker_ports.nodes.", id), "listen.broker_ports.base", node)
+
 		hint := "choose another base"
 		if _, byID := c.Listen.BrokerPorts.Nodes[id]; byID {
 			hint = "choose another port"
 		}
-		switch other, twice := taken[own]; {
-		case own == 0: // a free port, or already reported
-		case own > 65535:
-			l.add(l.around(node), node, fmt.Sprintf("the broker would have the port %d, which does not exist", own), "give it a port in listen.broker_ports.nodes")
-		case same(address, string(c.Upstream.Nodes[id])):
-			l.add(l.around(node), node, "this is the proxy's own address for the broker", "write the address of the broker")
-		case clash(address, string(c.Admin.Listen)):
-			l.add(o, path, fmt.Sprintf("broker %d would have the port of admin.listen, %d", id, own), hint)
-		case strconv.Itoa(own) == port:
-			l.add(o, path, fmt.Sprintf("broker %d would have the port of listen.bootstrap, %s", id, port), hint)
+
+		switch other, twice := taken[brokerPort]; {
+		case brokerPort == 0: // a free port, or already reported
+		case brokerPort > 65535:
+			l.addProblem(l.nearestOrigin(node), node,
+				fmt.Sprintf("the broker would have the port %d, which does not exist", brokerPort),
+				"give it a port in listen.broker_ports.nodes")
+		case isSameAddress(address, string(c.Upstream.Nodes[id])):
+			l.addProblem(l.nearestOrigin(node), node, "this is the proxy's own address for the broker",
+				"write the address of the broker")
+		case listenAddressesConflict(address, string(c.Admin.Listen)):
+			l.addProblem(o, path, fmt.Sprintf("broker %d would have the port of admin.listen, %d", id, brokerPort),
+				hint)
+		case strconv.Itoa(brokerPort) == port:
+			l.addProblem(o, path, fmt.Sprintf("broker %d would have the port of listen.bootstrap, %s", id, port), hint)
 		case twice:
-			l.add(o, path, fmt.Sprintf("broker %d would have the port of broker %d, %d", id, other, own), hint)
+			l.addProblem(o, path, fmt.Sprintf("broker %d would have the port of broker %d, %d", id, other, brokerPort),
+				hint)
 		}
-		taken[own] = id
+
+		taken[brokerPort] = id
 	}
 }

@@ -35,6 +35,7 @@ func (p Problem) String() string {
 	if p.Key != "" {
 		b.WriteString(": " + p.Key)
 	}
+
 	b.WriteString(": " + p.Problem)
 	if p.Hint != "" {
 		b.WriteString(" (" + p.Hint + ")")
@@ -45,7 +46,14 @@ func (p Problem) String() string {
 // ProblemsIn returns the errors or the warnings of a file's text as problems.
 func ProblemsIn(file string, found []*settings.Mistake) (all []Problem) {
 	for _, m := range found {
-		all = append(all, Problem{File: file, Line: m.Line, Column: m.Column, Key: m.Key, Problem: m.Problem, Hint: m.Hint})
+		all = append(all, Problem{
+			File:    file,
+			Line:    m.Line,
+			Column:  m.Column,
+			Key:     m.Key,
+			Problem: m.Problem,
+			Hint:    m.Hint,
+		})
 	}
 	return all
 }
@@ -60,13 +68,14 @@ type Report struct {
 // sort puts the report into the order of the file. Environment and flags come last.
 func (r *Report) sort() {
 	byPlace := func(a, b Problem) int {
-		return cmp.Or(cmp.Compare(rank(a.File), rank(b.File)), cmp.Compare(a.Line, b.Line), cmp.Compare(a.Column, b.Column))
+		return cmp.Or(cmp.Compare(sourceSortOrder(a.File), sourceSortOrder(b.File)), cmp.Compare(a.Line, b.Line),
+			cmp.Compare(a.Column, b.Column))
 	}
 	slices.SortStableFunc(r.Problems, byPlace)
 	slices.SortStableFunc(r.Warnings, byPlace)
 }
 
-func rank(file string) int {
+func sourceSortOrder(file string) int {
 	switch file {
 	case FromEnvironment:
 		return 1
@@ -83,7 +92,14 @@ type origin struct {
 	key          string // name of the setting in its source; empty means its path
 }
 
-func (o origin) problem(path, problem, hint string) Problem {
+func (o origin) newProblem(path, problem, hint string) Problem {
 	key := cmp.Or(o.key, path)
-	return Problem{File: cmp.Or(o.file, "defaults"), Line: o.line, Column: o.column, Key: key, Problem: problem, Hint: hint}
+	return Problem{
+		File:    cmp.Or(o.file, "defaults"),
+		Line:    o.line,
+		Column:  o.column,
+		Key:     key,
+		Problem: problem,
+		Hint:    hint,
+	}
 }

@@ -25,42 +25,47 @@ func (c *Config) HasDeadLetters() bool { return slices.ContainsFunc(c.Policies, 
 func isDLQ(p Policy) bool { return p.Origin() == "dlq" }
 
 // DLQSupport describes, for rules, which dead letters the dlq policies write.
-func (c *Config) Letters() (letters rules.DLQSupport) {
+func (c *Config) DLQSupport() (support rules.DLQSupport) {
 	for _, p := range c.Policies {
 		if !isDLQ(p) {
 			continue
 		}
+
 		parsed, err := dlq.ParseWithUpstream(p.Config, c.Upstream.Client())
 		switch {
 		case err != nil: // checkPolicies reports that
 			return rules.DLQSupport{OnReject: true}
 		case !parsed.OnReject:
 		case p.Builtin == "":
-			letters = rules.DLQSupport{OnReject: true, ToInfer: "write builtin: dlq in place of the plugin"}
+			support = rules.DLQSupport{OnReject: true, ToInfer: "write builtin: dlq in place of the plugin"}
 		case parsed.Source == nil && !slices.Contains(parsed.OnFailure, dlq.Spool):
-			letters = rules.DLQSupport{OnReject: true, ToInfer: "give dlq a source, or a spool"}
+			support = rules.DLQSupport{OnReject: true, ToInfer: "give dlq a source, or a spool"}
 		default:
 			return rules.DLQSupport{OnReject: true}
 		}
 	}
-	return letters
+
+	return support
 }
 
 // checkRules checks the files of all rules, and their place among the policies.
 func (l *loader) checkRules() {
 	l.checkRulesFile(Policy{Name: Rules}, l.config.Rules, Rules)
 	for i, p := range l.config.Policies {
-		if path := policyPath(i, "name"); p.Name == Rules && l.config.Rules != "" {
-			l.add(l.around(path), path, "--rules or the setting rules adds a policy with this name", "keep one of them, or rename this policy to have both")
+		if path := policySettingPath(i, "name"); p.Name == Rules && l.config.Rules != "" {
+			l.addProblem(l.nearestOrigin(path), path, "--rules or the setting rules adds a policy with this name",
+				"keep one of them, or rename this policy to have both")
 		}
 		if p.Builtin != Rules {
 			continue
 		}
-		if path := policyPath(i, "builtin"); slices.ContainsFunc(l.config.Policies[:i], isDLQ) {
-			l.add(l.around(path), path, "a Reject that a rule makes would get no dead letter, because dlq comes before it", "put dlq last")
+		if path := policySettingPath(i, "builtin"); slices.ContainsFunc(l.config.Policies[:i], isDLQ) {
+			l.addProblem(l.nearestOrigin(path), path,
+				"a Reject that a rule makes would get no dead letter, because dlq comes before it", "put dlq last")
 		}
+
 		c, _ := rules.ParseConfig(p.Config) // checkPolicies reports the errors
-		l.checkRulesFile(p, c.File, policyPath(i, "config.file"))
+		l.checkRulesFile(p, c.File, policySettingPath(i, "config.file"))
 		l.checkRecordsKept(c.Rules)
 	}
 }
@@ -70,28 +75,34 @@ func (l *loader) checkRulesFile(p Policy, file, path string) {
 	if file == "" {
 		return
 	}
+
 	before := len(l.report.Problems)
 	if text, err := rules.ReadFile(file); err != nil {
-		l.add(l.around(path), path, file+" cannot be read: "+err.Error(), "give a YAML file with the key rules")
+		l.addProblem(l.nearestOrigin(path), path, file+" cannot be read: "+err.Error(),
+			"give a YAML file with the key rules")
 	} else {
 		all, found := rules.Parse(text)
 		if len(found.All) == 0 && !p.DryRun {
-			rules.WarnOfLosses(all, l.config.Letters(), found)
+			rules.WarnOfLosses(all, l.config.DLQSupport(), found)
 		}
 		l.report.Problems = append(l.report.Problems, ProblemsIn(file, found.All)...)
 		l.report.Warnings = append(l.report.Warnings, ProblemsIn(file, found.Warnings)...)
 		l.checkRecordsKept(all)
 	}
+
 	if !l.lastGoodRules || len(l.report.Problems) == before {
 		return
 	}
+
 	switch err := rules.CheckLastGood(l.config.State.Dir, p.Name, file); {
 	case err == nil:
 		l.report.Warnings = append(l.report.Warnings, l.report.Problems[before:]...)
 		l.report.Problems = l.report.Problems[:before]
-		l.warn(l.around(path), path, file+" cannot be used, so its last good rules from state.dir are active", "correct the file")
+		l.warnAt(l.nearestOrigin(path), path, file+" cannot be used, so its last good rules from state.dir are active",
+			"correct the file")
 	case !errors.Is(err, fs.ErrNotExist):
-		l.warn(l.around(path), path, "the last good rules cannot be used either: "+err.Error(), "correct "+file)
+		l.warnAt(l.nearestOrigin(path), path, "the last good rules cannot be used either: "+err.Error(),
+			"correct "+file)
 	}
 }
 
@@ -99,13 +110,15 @@ func (l *loader) checkRecordsKept(all []rules.Rule) {
 	const path = "protocol.keep_records"
 	for _, r := range all {
 		if r.Match.ReadsRecords() && l.config.Protocol.KeepRecords == 0 {
-			l.warn(l.around(path), path, "is 0, so the rule "+r.Name+" can never match a key or a header", "remove the key")
+			l.warnAt(l.nearestOrigin(path), path, "is 0, so the rule "+r.Name+" can never match a key or a header",
+				"remove the key")
 		}
 	}
 }
 
-// addRules adds the policy for the setting rules. It comes after all checks, which name policies by their index in the file.
-func (l *loader) addRules() {
+// addRulesPolicy adds the policy for the setting rules. It comes after all checks, which name policies by their index
+// in the file.
+func (l *loader) addRulesPolicy() {
 	c := l.config
 	if c.Rules == "" {
 		return

@@ -12,7 +12,7 @@ func TestSocketsWithAReadOnlyRoot(t *testing.T) {
 	defer os.RemoveAll(c.State.Dir)
 	t.Setenv("TMPDIR", "/proc")
 	t.Chdir("/proc")
-	spec := c.Spec(Policy{Name: "p", Plugin: Plugin{Stock: "endpoints"}}, "")
+	spec := c.PluginSpec(Policy{Name: "p", Plugin: Plugin{Stock: "endpoints"}}, "")
 	if mistakes := spec.Check(); len(mistakes) > 0 || spec.SocketDir != c.State.Dir {
 		t.Errorf("sockets in %q: %v", spec.SocketDir, mistakes)
 	}

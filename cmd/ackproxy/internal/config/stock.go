@@ -16,9 +16,9 @@ type StockSettings struct {
 	Proxy Config
 }
 
-// stockSettings returns gob inside a JSON string. The protocol wants JSON, but the types of settings read JSON as what a
-// user has written, and not as their own values.
-func (c *Config) stockSettings(name string) []byte {
+// encodeStockSettings returns gob inside a JSON string. The protocol wants JSON, but the types of settings read JSON as
+// what a user has written, and not as their own values.
+func (c *Config) encodeStockSettings(name string) []byte {
 	s := StockSettings{Name: name, Proxy: *c}
 	s.Dir, _ = os.Getwd()     // without one, no relative path works in the proxy either
 	s.Proxy.Audit.Sinks = nil // they may be writers of this process

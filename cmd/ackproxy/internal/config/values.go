@@ -52,10 +52,13 @@ func (h *Host) UnmarshalText(b []byte) error {
 	case text == "":
 		return settings.InvalidValuef("write the name or address that clients use", "the host is empty")
 	case ip != nil && ip.IsUnspecified():
-		return settings.InvalidValuef("write the name or address that clients use", "%s is not an address that clients can connect to", text)
+		return settings.InvalidValuef("write the name or address that clients use",
+			"%s is not an address that clients can connect to", text)
 	case ip == nil && strings.ContainsAny(text, ":/ \t,;@[]$"):
-		return settings.InvalidValuef("write a host name or an address, without port or scheme", "%q is not a host", text)
+		return settings.InvalidValuef("write a host name or an address, without port or scheme",
+			"%q is not a host", text)
 	}
+
 	*h = Host(text)
 	return nil
 }
@@ -76,6 +79,7 @@ func (p *Pattern) UnmarshalText(b []byte) error {
 	if new(settings.HostPort).UnmarshalText([]byte(strings.ReplaceAll(text, "{id}", "1"))) != nil {
 		return settings.InvalidValuef("write it as in kafka-{id}:9092", "the pattern %q does not make host:port", text)
 	}
+
 	*p = Pattern(text)
 	return nil
 }
@@ -90,7 +94,8 @@ func (k *APIKey) UnmarshalText(b []byte) error {
 	case err != nil:
 		return settings.InvalidValuef("write 80 to 32767", "%q is not an API key", b)
 	case n < int64(codec.KeyAddRaftVoter):
-		return settings.InvalidValuef("write 80, or the key that your build of Kafka uses, as 95", "the key %d is %s", n, codec.Name(int16(n)))
+		return settings.InvalidValuef("write 80, or the key that your build of Kafka uses, as 95", "the key %d is %s",
+			n, codec.Name(int16(n)))
 	}
 	*k = APIKey(n)
 	return nil

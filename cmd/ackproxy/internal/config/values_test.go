@@ -18,16 +18,23 @@ func TestSettings(t *testing.T) {
 				t.Errorf("%s=%s: %v, %+v", s.Env, s.Default, lines(r.Problems), c)
 			}
 		}
+
 		c, r := Load(Sources{Environ: []string{s.Env + "=no such:value"}})
-		if s.Path == "state.dir" && c.State.Dir == "no such:value" || s.Path == "audit.instance" && c.Audit.Instance == "no such:value" {
+		if s.Path == "state.dir" && c.State.Dir == "no such:value" ||
+			s.Path == "audit.instance" && c.Audit.Instance == "no such:value" {
 			continue
 		}
-		alone := strings.Contains(s.Path, ".tls.") && len(r.Problems) == 1 && strings.Contains(r.Problems[0].Problem, "TLS") // alone, without the settings that it needs
+
+		// alone, without the settings that it needs
+		alone := strings.Contains(s.Path, ".tls.") && len(r.Problems) == 1 &&
+			strings.Contains(r.Problems[0].Problem, "TLS")
 		if !alone && (len(r.Problems) != 1 || r.Problems[0].Key != s.Env) || r.Problems[0].Hint == "" {
 			t.Errorf("%s: %v, %+v", s.Env, lines(r.Problems), c)
 		}
 	}
-	if len(names) < 20 || !slices.Contains(names, "ACKPROXY_LISTEN_BROKER_PORTS_BASE") || !slices.Contains(names, "ACKPROXY_PROTOCOL_TXN_SHARE_ACKNOWLEDGE_API_KEY") {
+
+	if len(names) < 20 || !slices.Contains(names, "ACKPROXY_LISTEN_BROKER_PORTS_BASE") ||
+		!slices.Contains(names, "ACKPROXY_PROTOCOL_TXN_SHARE_ACKNOWLEDGE_API_KEY") {
 		t.Errorf("missing from %v", names)
 	}
 }

@@ -24,7 +24,7 @@ func (p *pod) checkSettings() error {
 	c, found := settings.Read[config.Config]([]byte(text))
 	problems := config.ProblemsIn("ackproxy.io/config", found.All)
 	for i, one := range c.Policies {
-		for _, m := range slices.Concat(config.CheckEntry(c.Policies, i, one.Implementation()), config.Mistakes(checkPolicy(&one))) {
+		for _, m := range slices.Concat(config.CheckEntry(c.Policies, i, one.Implementation()), config.SplitConfigErrors(checkPolicy(&one))) {
 			key := settings.Join(fmt.Sprintf("policies[%d]", i), m.Key)
 			at := found.Places[key]
 			problems = append(problems, config.Problem{File: "ackproxy.io/config", Line: at.Line, Column: at.Column, Key: key, Problem: m.Problem, Hint: m.Hint})
@@ -47,7 +47,7 @@ func (p *pod) checkSingleSettings() (problems []config.Problem) {
 		if !isSetting || strings.Contains(p.said("config"), variableOf(name)) { // the file or a plugin may use any variable
 			continue
 		}
-		for _, m := range config.Mistakes(checkSetting(name, text(p.annotations, key))) {
+		for _, m := range config.SplitConfigErrors(checkSetting(name, text(p.annotations, key))) {
 			problems = append(problems, config.Problem{File: key, Key: m.Key, Problem: m.Problem, Hint: m.Hint})
 		}
 	}
@@ -127,7 +127,7 @@ func checkPolicy(p *config.Policy) error {
 		return &policy.ConfigError{Key: "builtin", Problem: "there is no built-in policy " + name, Hint: "write audit, dlq, endpoints or rules"}
 	}
 	var all []error
-	for _, m := range config.Mistakes(err) {
+	for _, m := range config.SplitConfigErrors(err) {
 		all = append(all, settings.PrefixErrorKey("config", m))
 	}
 	return errors.Join(all...)

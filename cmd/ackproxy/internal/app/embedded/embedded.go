@@ -1,4 +1,6 @@
-// Package embedded starts the brokers that run inside a command. They are franz-go's kfake, patched in two ways on which pauses, rates and member removals rely. As on Kafka, a fetch for no records delivers none, and a member that leaves its group keeps its records.
+// Package embedded starts the brokers that run inside a command. They are franz-go's kfake, patched in two ways on
+// which pauses, rates and member removals rely. As on Kafka, a fetch for no records delivers none, and a member that
+// leaves its group keeps its records.
 package embedded
 
 import (
@@ -21,24 +23,26 @@ func NewCluster(options ...kfake.Opt) (*kfake.Cluster, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	all := sessions{}
 	cluster.ControlKey(codec.KeyShareFetch, func(r kmsg.Request) (kmsg.Response, error, bool) {
 		fetch := r.(*kmsg.ShareFetchRequest)
-		fetch.MemberID = apartFromGroup(fetch.MemberID)
-		all.edit(cluster.CurrentNode(), fetch)
+		fetch.MemberID = sessionMemberID(fetch.MemberID)
+		all.rewriteZeroRecordFetch(cluster.CurrentNode(), fetch)
 		return nil, nil, false
 	})
+
 	cluster.ControlKey(codec.KeyShareAcknowledge, func(r kmsg.Request) (kmsg.Response, error, bool) {
 		ack := r.(*kmsg.ShareAcknowledgeRequest)
-		ack.MemberID = apartFromGroup(ack.MemberID)
+		ack.MemberID = sessionMemberID(ack.MemberID)
 		return nil, nil, false
 	})
 	return cluster, nil
 }
 
-// apartFromGroup returns another id for the sessions of a member. kfake ends the sessions and locks that have the id of a member that
-// leaves. An invalid id stays, so that it is refused.
-func apartFromGroup(member *string) *string {
+// sessionMemberID returns another id for the sessions of a member. kfake ends the sessions and locks that have the id
+// of a member that leaves. An invalid id stays, so that it is refused.
+func sessionMemberID(member *string) *string {
 	const longest = 36
 	if member == nil || *member == "" || len(*member) > longest {
 		return member
@@ -57,41 +61,48 @@ type partition struct {
 	index int32
 }
 
-// sessions has the partitions that each session has named in fetches for no records, and that kfake has not seen yet. kfake calls
-// its hooks one at a time.
+// sessions has the partitions that each session has named in fetches for no records, and that kfake has not seen yet.
+// kfake calls its hooks one at a time.
 type sessions map[session][]partition
 
-// edit turns a fetch for no records into a renewal, which applies acknowledgements and acquires nothing.
-func (all sessions) edit(broker int32, fetch *kmsg.ShareFetchRequest) {
+// rewriteZeroRecordFetch turns a fetch for no records into a renewal, which applies acknowledgements and acquires
+// nothing.
+func (s sessions) rewriteZeroRecordFetch(broker int32, fetch *kmsg.ShareFetchRequest) {
 	if fetch.GroupID == nil || fetch.MemberID == nil || fetch.Version < 1 {
 		return
 	}
-	key := session{broker, *fetch.GroupID, *fetch.MemberID}
-	postponed := slices.DeleteFunc(all[key], func(p partition) bool { return fetch.ShareSessionEpoch <= 0 || forgets(fetch, p) })
-	delete(all, key)
+
+	key := session{broker: broker, group: *fetch.GroupID, member: *fetch.MemberID}
+	postponed := slices.DeleteFunc(s[key], func(p partition) bool {
+		return fetch.ShareSessionEpoch <= 0 || forgetsPartition(fetch, p)
+	})
+	delete(s, key)
+
 	switch {
 	case fetch.ShareSessionEpoch < 0, fetch.IsRenewAck:
 	case fetch.MaxRecords > 0:
 		for _, p := range postponed {
-			name(fetch, p)
+			addPartition(fetch, p)
 		}
 		return
 	default:
-		postponed = append(postponed, toRenewal(fetch)...)
+		postponed = append(postponed, convertToRenewal(fetch)...)
 	}
+
 	if len(postponed) > 0 {
-		all[key] = postponed
+		s[key] = postponed
 	}
 }
 
-// toRenewal removes the partitions without acknowledgements, which kfake refuses in a renewal, and returns them.
-func toRenewal(fetch *kmsg.ShareFetchRequest) (removed []partition) {
+// convertToRenewal removes the partitions without acknowledgements, which kfake refuses in a renewal, and returns them.
+func convertToRenewal(fetch *kmsg.ShareFetchRequest) (removed []partition) {
 	fetch.Version = max(fetch.Version, renewVersion)
 	fetch.IsRenewAck = true
 	fetch.MaxRecords = 0
 	fetch.MaxBytes = 0
 	fetch.MinBytes = 0
 	fetch.MaxWaitMillis = 0
+
 	for i := range fetch.Topics {
 		t := &fetch.Topics[i]
 		var kept []kmsg.ShareFetchRequestTopicPartition
@@ -99,19 +110,23 @@ func toRenewal(fetch *kmsg.ShareFetchRequest) (removed []partition) {
 			if len(p.AcknowledgementBatches) > 0 {
 				kept = append(kept, p)
 			} else {
-				removed = append(removed, partition{t.TopicID, p.Partition})
+				removed = append(removed, partition{topic: t.TopicID, index: p.Partition})
 			}
 		}
 		t.Partitions = kept
 	}
+
 	return removed
 }
 
-func name(fetch *kmsg.ShareFetchRequest, p partition) {
-	fetch.Topics = append(fetch.Topics, kmsg.ShareFetchRequestTopic{TopicID: p.topic, Partitions: []kmsg.ShareFetchRequestTopicPartition{{Partition: p.index}}})
+func addPartition(fetch *kmsg.ShareFetchRequest, p partition) {
+	fetch.Topics = append(fetch.Topics, kmsg.ShareFetchRequestTopic{
+		TopicID:    p.topic,
+		Partitions: []kmsg.ShareFetchRequestTopicPartition{{Partition: p.index}},
+	})
 }
 
-func forgets(fetch *kmsg.ShareFetchRequest, p partition) bool {
+func forgetsPartition(fetch *kmsg.ShareFetchRequest, p partition) bool {
 	return slices.ContainsFunc(fetch.ForgottenTopicsData, func(t kmsg.ShareFetchRequestForgottenTopicsData) bool {
 		return t.TopicID == p.topic && slices.Contains(t.Partitions, p.index)
 	})

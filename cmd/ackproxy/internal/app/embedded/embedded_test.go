@@ -25,14 +25,18 @@ func newMember(t *testing.T, version int16) *member {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	t.Cleanup(cluster.Close)
 	cluster.SetGroupConfigs("g", map[string]string{"share.auto.offset.reset": "earliest"})
 	versions := kversion.Tip()
 	versions.SetMaxKeyVersion(codec.KeyShareFetch, version)
-	client, err := kgo.NewClient(kgo.SeedBrokers(cluster.ListenAddrs()...), kgo.DefaultProduceTopic("orders"), kgo.MaxVersions(versions))
+
+	client, err := kgo.NewClient(kgo.SeedBrokers(cluster.ListenAddrs()...), kgo.DefaultProduceTopic("orders"),
+		kgo.MaxVersions(versions))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	t.Cleanup(client.Close)
 	if err := client.ProduceSync(t.Context(), &kgo.Record{}, &kgo.Record{}, &kgo.Record{}).FirstErr(); err != nil {
 		t.Fatal(err)
@@ -45,10 +49,12 @@ func (m *member) fetch(want int64, fetch kmsg.ShareFetchRequest) {
 	m.Helper()
 	fetch.GroupID, fetch.MemberID, fetch.ShareSessionEpoch = new("g"), new("m"), m.epoch
 	m.epoch++
+
 	answer, err := fetch.RequestWith(m.Context(), m.broker)
 	if err != nil {
 		m.Fatal(err)
 	}
+
 	got, code := int64(0), answer.ErrorCode
 	for _, t := range answer.Topics {
 		for _, p := range t.Partitions {
@@ -58,13 +64,18 @@ func (m *member) fetch(want int64, fetch kmsg.ShareFetchRequest) {
 			}
 		}
 	}
+
 	if got != want || code != 0 {
 		m.Fatalf("fetch %d: %d records and the error %d, want %d and none", m.epoch, got, code, want)
 	}
 }
 
-func (m *member) naming(acks ...kmsg.ShareFetchRequestTopicPartitionAcknowledgementBatch) []kmsg.ShareFetchRequestTopic {
-	return []kmsg.ShareFetchRequestTopic{{TopicID: m.topic, Partitions: []kmsg.ShareFetchRequestTopicPartition{{AcknowledgementBatches: acks}}}}
+func (m *member) naming(
+	acks ...kmsg.ShareFetchRequestTopicPartitionAcknowledgementBatch,
+) []kmsg.ShareFetchRequestTopic {
+	return []kmsg.ShareFetchRequestTopic{
+		{TopicID: m.topic, Partitions: []kmsg.ShareFetchRequestTopicPartition{{AcknowledgementBatches: acks}}},
+	}
 }
 
 func TestFetchForNoRecords(t *testing.T) {
@@ -74,7 +85,9 @@ func TestFetchForNoRecords(t *testing.T) {
 			m.fetch(0, kmsg.ShareFetchRequest{MaxRecords: -1, Topics: m.naming()})
 			m.fetch(0, kmsg.ShareFetchRequest{})
 			m.fetch(2, kmsg.ShareFetchRequest{MaxRecords: 2})
-			release := kmsg.ShareFetchRequestTopicPartitionAcknowledgementBatch{AcknowledgeTypes: []int8{int8(kgo.AckRelease)}}
+			release := kmsg.ShareFetchRequestTopicPartitionAcknowledgementBatch{
+				AcknowledgeTypes: []int8{int8(kgo.AckRelease)},
+			}
 			m.fetch(0, kmsg.ShareFetchRequest{Topics: m.naming(release)})
 			m.fetch(2, kmsg.ShareFetchRequest{MaxRecords: 10})
 		})
@@ -84,21 +97,32 @@ func TestFetchForNoRecords(t *testing.T) {
 func TestForgottenPartitionStaysForgotten(t *testing.T) {
 	m := newMember(t, 2)
 	m.fetch(0, kmsg.ShareFetchRequest{Topics: m.naming()})
-	m.fetch(0, kmsg.ShareFetchRequest{ForgottenTopicsData: []kmsg.ShareFetchRequestForgottenTopicsData{{TopicID: m.topic, Partitions: []int32{0}}}})
+	m.fetch(0, kmsg.ShareFetchRequest{
+		ForgottenTopicsData: []kmsg.ShareFetchRequestForgottenTopicsData{{TopicID: m.topic, Partitions: []int32{0}}},
+	})
 	m.fetch(0, kmsg.ShareFetchRequest{MaxRecords: 10})
 }
 
 func TestMemberThatLeavesKeepsItsRecords(t *testing.T) {
 	m := newMember(t, 2)
 	beat := func(epoch int32) {
-		answer, err := (&kmsg.ShareGroupHeartbeatRequest{GroupID: "g", MemberID: "m", MemberEpoch: epoch, SubscribedTopicNames: []string{"orders"}}).RequestWith(t.Context(), m.broker)
+		answer, err := (&kmsg.ShareGroupHeartbeatRequest{
+			GroupID:              "g",
+			MemberID:             "m",
+			MemberEpoch:          epoch,
+			SubscribedTopicNames: []string{"orders"},
+		}).RequestWith(t.Context(), m.broker)
 		if err != nil || answer.ErrorCode != 0 {
 			t.Fatalf("the heartbeat with the epoch %d got %+v, %v, want no error", epoch, answer, err)
 		}
 	}
+
 	beat(0)
 	m.fetch(3, kmsg.ShareFetchRequest{MaxRecords: 3, Topics: m.naming()})
 	beat(-1)
-	accept := kmsg.ShareFetchRequestTopicPartitionAcknowledgementBatch{LastOffset: 2, AcknowledgeTypes: []int8{int8(kgo.AckAccept)}}
+	accept := kmsg.ShareFetchRequestTopicPartitionAcknowledgementBatch{
+		LastOffset:       2,
+		AcknowledgeTypes: []int8{int8(kgo.AckAccept)},
+	}
 	m.fetch(0, kmsg.ShareFetchRequest{MaxRecords: 3, Topics: m.naming(accept)})
 }

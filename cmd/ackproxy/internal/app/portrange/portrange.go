@@ -20,9 +20,9 @@ const Usage = "listen only on the ports `FIRST-LAST`, as in 20000-20099 (default
 // Range is the value of a flag. The zero Range allows every port.
 type Range struct {
 	first, last int
-	// turn walks through the range, so that a port is used again as late as possible: a client of an earlier listener
+	// cursor walks through the range, so that a port is used again as late as possible: a client of an earlier listener
 	// may still try to connect to it.
-	turn *atomic.Int64
+	cursor *atomic.Int64
 }
 
 // Set implements pflag.Value.
@@ -33,8 +33,8 @@ func (r *Range) Set(text string) error {
 	if badFirst != nil || badLast != nil || first == 0 || first > last {
 		return errors.New("write the first and the last port, from 1 to 65535, as in 20000-20099")
 	}
-	*r = Range{first: int(first), last: int(last), turn: new(atomic.Int64)}
-	r.turn.Store(rand.Int64N(int64(r.size()))) // commands that share a range rarely want the same port
+	*r = Range{first: int(first), last: int(last), cursor: new(atomic.Int64)}
+	r.cursor.Store(rand.Int64N(int64(r.size()))) // commands that share a range rarely want the same port
 	return nil
 }
 
@@ -58,7 +58,7 @@ func (r *Range) size() int { return r.last - r.first + 1 }
 func (r *Range) Allows(address string) bool {
 	_, text, _ := net.SplitHostPort(address)
 	port, _ := strconv.Atoi(text)
-	return !r.Limited() || r.first <= port && port <= r.last
+	return !r.Limited() || (r.first <= port && port <= r.last)
 }
 
 // Require returns an error if the range has fewer ports than needed.
@@ -74,9 +74,10 @@ func (r *Range) Listen() (net.Listener, error) {
 	if !r.Limited() {
 		return net.Listen("tcp", "127.0.0.1:0")
 	}
+
 	var err error
 	for range r.size() {
-		port := r.first + int(r.turn.Add(1))%r.size()
+		port := r.first + int(r.cursor.Add(1))%r.size()
 		var listener net.Listener
 		listener, err = net.Listen("tcp", net.JoinHostPort("127.0.0.1", strconv.Itoa(port)))
 		if err == nil {
@@ -92,11 +93,13 @@ func (r *Range) Assign(c *config.Config, brokers map[int32]string) error {
 	if !r.Limited() {
 		return nil
 	}
+
 	bootstrap, err := r.Listen()
 	if err != nil {
 		return err
 	}
 	defer bootstrap.Close()
+
 	c.Listen.Bootstrap = config.ListenAddr(bootstrap.Addr().String())
 	c.Listen.BrokerPorts.Nodes = map[int32]settings.Port{}
 	c.Upstream.Nodes = map[int32]settings.HostPort{}
@@ -109,5 +112,6 @@ func (r *Range) Assign(c *config.Config, brokers map[int32]string) error {
 		c.Listen.BrokerPorts.Nodes[id] = settings.Port(listener.Addr().(*net.TCPAddr).Port)
 		c.Upstream.Nodes[id] = settings.HostPort(address)
 	}
+
 	return nil
 }

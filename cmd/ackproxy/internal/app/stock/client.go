@@ -23,9 +23,9 @@ import (
 )
 
 const (
-	syncEvery     = 100 * time.Millisecond
+	syncInterval  = 100 * time.Millisecond
 	gatherTimeout = 2 * time.Second
-	giveUpTime    = 500 * time.Millisecond // time for a plugin to report what it has not written
+	abortTimeout  = 500 * time.Millisecond // time for a plugin to report what it has not written
 	groupLifetime = 5 * time.Minute        // how long after a delivery the group's limit is exchanged
 	maxEvents     = 8 << 10                // that wait for a plugin
 	maxGroups     = 16 << 10
@@ -41,17 +41,17 @@ type Client struct {
 	conn       atomic.Pointer[rpc.Client]
 	status     atomic.Pointer[Status]
 	endSyncing context.CancelFunc
-	syncing    sync.Mutex // keeps updates in order, and guards unsent
+	syncMu     sync.Mutex // keeps updates in order, and guards unsent
 	unsent     *Update    // the process had ended, so the next one gets it
 
 	// stopPlugin sets these before the host calls Stopping.
 	stopContext context.Context
 	stopErr     error
 
-	mu      sync.Mutex
-	next    Update
-	dropped int
-	groups  map[string]time.Time // when a delivery was last passed on
+	mu         sync.Mutex
+	nextUpdate Update
+	dropped    int
+	groups     map[string]time.Time // when a delivery was last passed on
 }
 
 // Start starts the plugin.
@@ -60,16 +60,18 @@ func (c *Client) Start(ctx context.Context, spec host.Spec) (err error) {
 	c.status.Store(new(Status))
 	c.stopContext = ctx // for a start that is cancelled
 	spec.Wiring = c
+
 	c.Plugin, err = host.Start(ctx, spec, c.Logger)
 	if err != nil {
-		c.connect(nil)
+		c.replaceConn(nil)
 		return err
 	}
+
 	ctx, c.endSyncing = context.WithCancel(context.Background())
 	go func() {
 		for ctx.Err() == nil {
-			_ = c.exchange() // the host reports a plugin that is down
-			time.Sleep(syncEvery)
+			_ = c.syncWithPlugin() // the host reports a plugin that is down
+			time.Sleep(syncInterval)
 		}
 	}()
 	return nil
@@ -85,18 +87,18 @@ func (c *Client) Starting() ([]*os.File, error) {
 	if err != nil {
 		return nil, errors.Join(err, pluginIn.Close(), out.Close())
 	}
-	c.connect(rpc.NewClient(pipes{in, out}))
+	c.replaceConn(rpc.NewClient(pipes{ReadCloser: in, WriteCloser: out}))
 	return []*os.File{pluginIn, pluginOut}, nil
 }
 
-func (c *Client) connect(conn *rpc.Client) {
+func (c *Client) replaceConn(conn *rpc.Client) {
 	if old := c.conn.Swap(conn); old != nil {
 		old.Close()
 	}
 }
 
-// call returns at the latest when the process ends. The host ends one that hangs.
-func (c *Client) call(method string, args, reply any) error {
+// callPlugin returns at the latest when the process ends. The host ends one that hangs.
+func (c *Client) callPlugin(method string, args, reply any) error {
 	conn := c.conn.Load()
 	if conn == nil {
 		return host.ErrDown
@@ -104,8 +106,8 @@ func (c *Client) call(method string, args, reply any) error {
 	return conn.Call("Server."+method, args, reply)
 }
 
-// within waits for f until ctx ends.
-func within(ctx context.Context, f func() error) error {
+// callUntilCancelled waits for f until ctx ends.
+func callUntilCancelled(ctx context.Context, f func() error) error {
 	result := make(chan error, 1)
 	go func() { result <- f() }()
 	select {
@@ -116,9 +118,9 @@ func within(ctx context.Context, f func() error) error {
 	}
 }
 
-// stop closes the policy, which has time until ctx ends, and then ends the process.
-func (c *Client) stop(ctx context.Context) error {
-	defer c.connect(nil)
+// stopPlugin closes the policy, which has time until ctx ends, and then ends the process.
+func (c *Client) stopPlugin(ctx context.Context) error {
+	defer c.replaceConn(nil)
 	defer c.endSyncing()
 	c.stopContext = ctx
 	c.stopErr = host.ErrDown // unless there is a process to stop
@@ -132,28 +134,31 @@ func (c *Client) Stopping(observed <-chan struct{}) {
 	waiting, cancel := context.WithCancelCause(context.Background())
 	defer cancel(nil)
 	defer context.AfterFunc(ctx, func() {
-		time.AfterFunc(giveUpTime, func() { cancel(context.Cause(ctx)) })
-		_ = c.call("GiveUp", context.Cause(ctx).Error(), nil) // Stop fails, too
+		time.AfterFunc(abortTimeout, func() { cancel(context.Cause(ctx)) })
+		_ = c.callPlugin("GiveUp", context.Cause(ctx).Error(), nil) // Stop fails, too
 	})()
-	c.stopErr = within(waiting, func() error {
+
+	c.stopErr = callUntilCancelled(waiting, func() error {
 		<-observed // at the latest when the process has ended
-		if err := c.exchange(); err != nil {
+		if err := c.syncWithPlugin(); err != nil {
 			return err
 		}
-		err := c.call("Stop", struct{}{}, nil)
-		return cmp.Or(err, c.exchange()) // for the last reports
+		err := c.callPlugin("Stop", struct{}{}, nil)
+		return cmp.Or(err, c.syncWithPlugin()) // for the last reports
 	})
 }
 
-// exchange sends what has happened, and takes the plugin's status.
-func (c *Client) exchange() error {
-	c.syncing.Lock()
-	defer c.syncing.Unlock()
+// syncWithPlugin sends what has happened, and takes the plugin's status.
+func (c *Client) syncWithPlugin() error {
+	c.syncMu.Lock()
+	defer c.syncMu.Unlock()
+
 	if c.unsent != nil {
-		if err := c.send(c.unsent); err != nil {
+		if err := c.sendUpdate(c.unsent); err != nil {
 			return err
 		}
 	}
+
 	update := c.takeUpdate()
 	update.Exiting = backoff.Exiting()
 	if c.BrokerLimit != nil {
@@ -163,12 +168,12 @@ func (c *Client) exchange() error {
 			}
 		}
 	}
-	return c.send(&update)
+	return c.sendUpdate(&update)
 }
 
-func (c *Client) send(update *Update) error {
+func (c *Client) sendUpdate(update *Update) error {
 	status := new(Status)
-	if err := c.call("Sync", update, status); err != nil {
+	if err := c.callPlugin("Sync", update, status); err != nil {
 		c.unsent = update
 		return err
 	}
@@ -183,13 +188,17 @@ func (c *Client) send(update *Update) error {
 func (c *Client) takeUpdate() Update {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	if c.dropped > 0 {
-		c.Logger.Warn().Str("plugin", c.Name()).Int("events", c.dropped).Msg("the plugin has missed expired locks or reports about dead letters")
+		c.Logger.Warn().Str("plugin", c.Name()).Int("events", c.dropped).
+			Msg("the plugin has missed expired locks or reports about dead letters")
 		c.dropped = 0
 	}
-	update := c.next
-	c.next = Update{}
+
+	update := c.nextUpdate
+	c.nextUpdate = Update{}
 	maps.DeleteFunc(c.groups, func(_ string, last time.Time) bool { return time.Since(last) > groupLifetime })
+
 	update.Limits = make(map[string]int, len(c.groups))
 	for group := range c.groups {
 		update.Limits[group] = 0
@@ -197,21 +206,23 @@ func (c *Client) takeUpdate() Update {
 	return update
 }
 
-// add never waits for the plugin, because event loops call it.
-func (c *Client) add(e Event) {
+// queueEvent never waits for the plugin, because event loops call it.
+func (c *Client) queueEvent(e Event) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if len(c.next.Events) >= maxEvents {
+	if len(c.nextUpdate.Events) >= maxEvents {
 		c.dropped++
 		return
 	}
-	c.next.Events = append(c.next.Events, e)
+	c.nextUpdate.Events = append(c.nextUpdate.Events, e)
 }
 
-// Delivered implements policy.LeaseObserver. A first delivery is never the last, so it only tells that its group is active.
+// Delivered implements policy.LeaseObserver. A first delivery is never the last, so it only tells that its group is
+// active.
 func (c *Client) Delivered(d *policy.Delivery) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	last, known := c.groups[d.Group]
 	if !anyRedelivered(d.Acquired) && time.Since(last) < time.Second {
 		return
@@ -219,17 +230,19 @@ func (c *Client) Delivered(d *policy.Delivery) {
 	if known || len(c.groups) < maxGroups {
 		c.groups[d.Group] = time.Now()
 	}
-	if len(c.next.Events) < maxEvents/2 { // the other events matter more
-		c.next.Events = append(c.next.Events, Event{Delivery: new(detached(*d))})
+	if len(c.nextUpdate.Events) < maxEvents/2 { // the other events matter more
+		c.nextUpdate.Events = append(c.nextUpdate.Events, Event{Delivery: new(cloneWithoutRecords(*d))})
 	}
 }
 
 func anyRedelivered(all []policy.Acquisition) bool {
-	return slices.ContainsFunc(all, func(a policy.Acquisition) bool { return a.DeliveryCount >= policy.MinDeliveryLimit })
+	return slices.ContainsFunc(all, func(a policy.Acquisition) bool {
+		return a.DeliveryCount >= policy.MinDeliveryLimit
+	})
 }
 
-// detached returns a delivery that can be kept and sent.
-func detached(d policy.Delivery) policy.Delivery {
+// cloneWithoutRecords returns a delivery that can be kept and sent.
+func cloneWithoutRecords(d policy.Delivery) policy.Delivery {
 	d.Acquired = slices.Clone(d.Acquired)
 	d.Markers = slices.Clone(d.Markers)
 	d.Records = nil
@@ -240,10 +253,12 @@ func detached(d policy.Delivery) policy.Delivery {
 func (c *Client) Gather() (families []*dto.MetricFamily, err error) {
 	ctx, cancel := context.WithTimeout(context.Background(), gatherTimeout)
 	defer cancel()
+
 	var encoded [][]byte
-	if within(ctx, func() error { return c.call("Gather", struct{}{}, &encoded) }) != nil {
+	if callUntilCancelled(ctx, func() error { return c.callPlugin("Gather", struct{}{}, &encoded) }) != nil {
 		return nil, nil
 	}
+
 	for _, one := range encoded {
 		family := new(dto.MetricFamily)
 		if err := proto.Unmarshal(one, family); err != nil {

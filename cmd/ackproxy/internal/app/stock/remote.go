@@ -25,11 +25,11 @@ func (l RemoteLog) Control(kind string, fields ...audit.Field) {
 		control.Names = append(control.Names, f.Name)
 		control.Values = append(control.Values, value)
 	}
-	l.add(Event{Control: control})
+	l.queueEvent(Event{Control: control})
 }
 
 // DeadLettered implements Log.
-func (l RemoteLog) DeadLettered(r policy.DeadLetterReport) { l.add(Event{Report: &r}) }
+func (l RemoteLog) DeadLettered(r policy.DeadLetterReport) { l.queueEvent(Event{Report: &r}) }
 
 // Lapsed implements policy.LeaseObserver. The log says that it lacks these events.
 func (RemoteLog) Lapsed(*policy.Lapse) {}
@@ -38,33 +38,33 @@ func (RemoteLog) Lapsed(*policy.Lapse) {}
 func (l RemoteLog) Reopen() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.next.Reopen = true
+	l.nextUpdate.Reopen = true
 }
 
-// LinesWait implements Log. It is as of the plugin's latest status.
-func (l RemoteLog) LinesWait() bool { return l.Ready() == nil && l.status.Load().LinesWait }
+// HasWaitingEvents implements Log. It is as of the plugin's latest status.
+func (l RemoteLog) HasWaitingEvents() bool { return l.Ready() == nil && l.status.Load().LinesWait }
 
 // Close implements Log. If the process has just ended, the next one gets the outcomes that wait.
 func (l RemoteLog) Close(ctx context.Context) error {
 	failed := l.Stats().FailedStarts
 	for l.Ready() != nil && l.Stats().FailedStarts == failed && ctx.Err() == nil {
-		time.Sleep(syncEvery)
+		time.Sleep(syncInterval)
 	}
-	return l.stop(ctx)
+	return l.stopPlugin(ctx)
 }
 
-// RemoteLetters is the DLQ of a stock plugin.
-type RemoteLetters struct {
+// RemoteDLQ is the DLQ of a stock plugin.
+type RemoteDLQ struct {
 	*Client
 	StateDir string
 }
 
 // Wants implements policy.Filter. Requests that need no dead letter under any settings do not depend on the plugin.
-func (RemoteLetters) Wants(r *policy.Request) bool {
+func (RemoteDLQ) Wants(r *policy.Request) bool {
 	for i := range r.Partitions {
 		p := &r.Partitions[i]
 		for _, asked := range p.Ranges {
-			if asked.Type == policy.Reject || asked.Type == policy.Release && anyRedelivered(p.Acquired) {
+			if asked.Type == policy.Reject || (asked.Type == policy.Release && anyRedelivered(p.Acquired)) {
 				return true
 			}
 		}
@@ -73,26 +73,26 @@ func (RemoteLetters) Wants(r *policy.Request) bool {
 }
 
 // Lapsed implements policy.LeaseObserver.
-func (l RemoteLetters) Lapsed(e *policy.Lapse) {
+func (l RemoteDLQ) Lapsed(e *policy.Lapse) {
 	if anyRedelivered(e.Acquired) {
-		l.add(Event{Lapse: &policy.Lapse{Delivery: detached(e.Delivery), Why: e.Why}})
+		l.queueEvent(Event{Lapse: &policy.Lapse{Delivery: cloneWithoutRecords(e.Delivery), Why: e.Why}})
 	}
 }
 
 // DeliveryLimit implements DLQ.
-func (l RemoteLetters) DeliveryLimit(group string) (limit int, known bool) {
+func (l RemoteDLQ) DeliveryLimit(group string) (limit int, known bool) {
 	limit, known = l.status.Load().Limits[group]
 	return limit, known
 }
 
 // Waiting implements DLQ.
-func (l RemoteLetters) Waiting() (bytes int64, age time.Duration, refused int) {
+func (l RemoteDLQ) Waiting() (bytes int64, age time.Duration, refused int) {
 	s := l.status.Load()
 	return s.SpoolBytes, s.SpoolAge, s.Refused
 }
 
 // Spool is a proxystatus.Spool. While the plugin is down, it has the last numbers.
-func (l RemoteLetters) Spool() proxystatus.Letters {
+func (l RemoteDLQ) Spool() proxystatus.Letters {
 	last := l.status.Load().Spool
 	if last == nil {
 		return proxystatus.Letters{Policy: l.Name(), Unknown: true}
@@ -103,18 +103,18 @@ func (l RemoteLetters) Spool() proxystatus.Letters {
 }
 
 // Flush implements DLQ. If the process ends meanwhile, the next one continues.
-func (l RemoteLetters) Flush(ctx context.Context) { l.await(ctx, "Flush") }
+func (l RemoteDLQ) Flush(ctx context.Context) { l.callFlushMethod(ctx, "Flush") }
 
 // RetryRefused implements DLQ.
-func (l RemoteLetters) RetryRefused(ctx context.Context) { l.await(ctx, "RetryRefused") }
+func (l RemoteDLQ) RetryRefused(ctx context.Context) { l.callFlushMethod(ctx, "RetryRefused") }
 
-// await calls a method of the Server that delivers dead letters, and takes the reports about them.
-func (l RemoteLetters) await(ctx context.Context, method string) {
+// callFlushMethod calls a method of the Server that delivers dead letters, and takes the reports about them.
+func (l RemoteDLQ) callFlushMethod(ctx context.Context, method string) {
 	flush := func() error {
-		return errors.Join(l.exchange(), l.call(method, struct{}{}, nil), l.exchange())
+		return errors.Join(l.syncWithPlugin(), l.callPlugin(method, struct{}{}, nil), l.syncWithPlugin())
 	}
-	for within(ctx, flush) != nil && ctx.Err() == nil && slices.Contains(dlq.Spools(l.StateDir), l.Name()) {
-		time.Sleep(syncEvery)
+	for callUntilCancelled(ctx, flush) != nil && ctx.Err() == nil && slices.Contains(dlq.Spools(l.StateDir), l.Name()) {
+		time.Sleep(syncInterval)
 	}
 }
 
@@ -122,10 +122,10 @@ func (l RemoteLetters) await(ctx context.Context, method string) {
 const closeTimeout = 4 * time.Second
 
 // Close implements DLQ.
-func (l RemoteLetters) Close() error {
+func (l RemoteDLQ) Close() error {
 	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 	defer cancel()
-	if err := l.stop(ctx); err != nil {
+	if err := l.stopPlugin(ctx); err != nil {
 		return fmt.Errorf("policy %s: %w", l.Name(), err)
 	}
 	return nil

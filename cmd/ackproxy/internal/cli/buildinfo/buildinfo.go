@@ -23,29 +23,31 @@ type Info struct {
 	GoVersion   string `json:"go_version"`
 }
 
-// ReadVersion returns what was set at build time. Otherwise the version is Release, and the commit is the one that the Go
-// tool has recorded.
+// ReadVersion returns what was set at build time. Otherwise the version is Release, and the commit is the one that the
+// Go tool has recorded.
 func ReadVersion() Info {
 	v := Info{Version: cmp.Or(version, Release), Commit: commit, KafkaSchema: KafkaSchema, GoVersion: runtime.Version()}
 	info, _ := debug.ReadBuildInfo()
 	if info == nil {
 		info = &debug.BuildInfo{}
 	}
+
 	for _, s := range info.Settings {
 		if s.Key == "vcs.revision" && v.Commit == "" {
 			v.Commit = s.Value
 		}
 	}
+
 	if v.Commit == "" {
-		v.Commit = commitOf(info.Main.Version)
+		v.Commit = commitFromModuleVersion(info.Main.Version)
 	}
 	return v
 }
 
 var pseudoVersion = regexp.MustCompile(`[-.]\d{14}-([0-9a-f]{12})\b`)
 
-// commitOf returns the commit in a module version. "go install MODULE@VERSION" records it nowhere else.
-func commitOf(moduleVersion string) string {
+// commitFromModuleVersion returns the commit in a module version. "go install MODULE@VERSION" records it nowhere else.
+func commitFromModuleVersion(moduleVersion string) string {
 	if m := pseudoVersion.FindStringSubmatch(moduleVersion); m != nil {
 		return m[1]
 	}

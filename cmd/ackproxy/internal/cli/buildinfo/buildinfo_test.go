@@ -9,7 +9,7 @@ func TestCommitOfModuleVersion(t *testing.T) {
 		"v0.1.0-rc.1": "unknown",
 		"(devel)":     "unknown",
 	} {
-		if got := commitOf(version); got != want {
+		if got := commitFromModuleVersion(version); got != want {
 			t.Errorf("commit of %s: got %s, want %s", version, got, want)
 		}
 	}

@@ -40,5 +40,5 @@ func InProcess(t *testing.T, args ...string) Result {
 	t.Chdir(t.TempDir())
 	var out, errs bytes.Buffer
 	status := Execute(args, strings.NewReader(""), &out, &errs)
-	return Result{status, out.String(), errs.String()}
+	return Result{Status: status, Out: out.String(), Err: errs.String()}
 }

@@ -19,16 +19,16 @@ func UTC(t *testing.T) {
 	t.Cleanup(func() { time.Local = local })
 }
 
-// Reading runs a command with in as standard input.
-func Reading(in string, args ...string) Result {
+// RunWithStdin runs a command with in as standard input.
+func RunWithStdin(in string, args ...string) Result {
 	var out, errs bytes.Buffer
 	status := Execute(args, strings.NewReader(in), &out, &errs)
-	return Result{status, out.String(), errs.String()}
+	return Result{Status: status, Out: out.String(), Err: errs.String()}
 }
 
-// Trouble returns the log of a record that went to three members: one was killed, one was too late, and one rejected
+// TroubleLog returns the log of a record that went to three members: one was killed, one was too late, and one rejected
 // it.
-func Trouble(t *testing.T) string {
+func TroubleLog(t *testing.T) string {
 	t.Helper()
 	b, err := os.ReadFile(Path("cmd/ackproxy/testdata/trouble.jsonl"))
 	if err != nil {

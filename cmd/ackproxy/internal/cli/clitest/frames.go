@@ -27,20 +27,23 @@ func Golden(t testing.TB) map[string]Vector {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		var list struct{ Vectors []Vector }
-		decodeNumbers(t, text, &list)
+		decodeJSONWithExactNumbers(t, text, &list)
 		if len(list.Vectors) == 0 {
 			t.Fatalf("no frames in %s", file)
 		}
+
 		for _, v := range list.Vectors {
 			all[v.Name] = v
 		}
 	}
+
 	return all
 }
 
-// decodeNumbers parses JSON without losing the precision of 64-bit integers.
-func decodeNumbers(t testing.TB, text []byte, to any) {
+// decodeJSONWithExactNumbers parses JSON without losing the precision of 64-bit integers.
+func decodeJSONWithExactNumbers(t testing.TB, text []byte, to any) {
 	t.Helper()
 	d := json.NewDecoder(bytes.NewReader(text))
 	d.UseNumber()
@@ -63,7 +66,8 @@ func (v Vector) Bytes(t testing.TB) []byte {
 func (v Vector) Args() []string {
 	var args []string
 	if v.Kind == "response" {
-		args = append(args, "--response", "--api-key", strconv.Itoa(int(v.APIKey)), "--api-version", strconv.Itoa(int(v.APIVersion)))
+		args = append(args, "--response", "--api-key", strconv.Itoa(int(v.APIKey)), "--api-version",
+			strconv.Itoa(int(v.APIVersion)))
 	}
 	if v.Schema == "TxnShareAcknowledge" {
 		args = append(args, "--txn-api-key", strconv.Itoa(int(v.APIKey)))
@@ -71,8 +75,8 @@ func (v Vector) Args() []string {
 	return args
 }
 
-// shown is an object in the output of "decode -o json".
-type shown struct {
+// decodedFrame is an object in the output of "decode -o json".
+type decodedFrame struct {
 	Offset                 int64
 	FrameBytes             int `json:"frame_bytes"`
 	Kind, Decode, Trailing string
@@ -88,16 +92,18 @@ type shown struct {
 }
 
 // DecodeJSON runs "decode -o json" in this process.
-func DecodeJSON(t *testing.T, stdin []byte, args ...string) (status int, objects []shown) {
+func DecodeJSON(t *testing.T, stdin []byte, args ...string) (status int, objects []decodedFrame) {
 	t.Helper()
 	var out, errs bytes.Buffer
 	status = Execute(append([]string{"decode", "-o", "json"}, args...), bytes.NewReader(stdin), &out, &errs)
+
 	if errs.Len() > 0 {
 		t.Fatalf("decode %v: %s", args, errs.String())
 	}
+
 	for line := range strings.Lines(out.String()) {
-		var o shown
-		decodeNumbers(t, []byte(line), &o)
+		var o decodedFrame
+		decodeJSONWithExactNumbers(t, []byte(line), &o)
 		objects = append(objects, o)
 	}
 	return status, objects

@@ -24,8 +24,8 @@ import (
 	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
-// Patience is the maximum time for something that must happen.
-const Patience = testkit.Patience
+// Timeout is the maximum time for something that must happen.
+const Timeout = testkit.Patience
 
 // Instance is a running ackproxy.
 type Instance struct {
@@ -52,8 +52,11 @@ func StartAs(t *testing.T, as *syscall.SysProcAttr, args ...string) *Instance {
 	t.Helper()
 	cmd := Command(t, append([]string{"run", "--listen", "127.0.0.1:0", "--admin", "127.0.0.1:0"}, args...)...)
 	cmd.SysProcAttr = as
-	cmd.Env = append(cmd.Env, fmt.Sprint("ACKPROXY_LISTEN_BROKER_PORTS_BASE=", testkit.Ports(t, 4))) // otherwise proxies would wait for each other
+
+	// otherwise proxies would wait for each other
+	cmd.Env = append(cmd.Env, fmt.Sprint("ACKPROXY_LISTEN_BROKER_PORTS_BASE=", testkit.Ports(t, 4)))
 	p := &Instance{T: t, Cmd: cmd, log: make(chan map[string]any, 1000), ended: make(chan struct{})}
+
 	errs, err := cmd.StderrPipe()
 	if err != nil {
 		t.Fatal(err)
@@ -64,6 +67,7 @@ func StartAs(t *testing.T, as *syscall.SysProcAttr, args ...string) *Instance {
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
+
 	go func() {
 		defer close(p.log)
 		for s := bufio.NewScanner(errs); s.Scan(); {
@@ -71,146 +75,150 @@ func StartAs(t *testing.T, as *syscall.SysProcAttr, args ...string) *Instance {
 			if json.Unmarshal(s.Bytes(), &line) != nil {
 				line["raw"] = s.Text()
 			}
-			p.notePlugin(line)
+			p.recordPluginPID(line)
 			p.log <- line
 		}
 	}()
+
 	t.Cleanup(p.kill)
-	p.Address = p.Line("listener", "bootstrap")["address"].(string)
+	p.Address = p.AwaitLogLine("listener", "bootstrap")["address"].(string)
 	if !slices.Contains(args, "--admin") {
-		p.Admin = p.Line("listener", "admin")["address"].(string)
+		p.Admin = p.AwaitLogLine("listener", "admin")["address"].(string)
 	}
 	return p
 }
 
-// kill also waits for the plugins. Outside Linux they outlive the proxy for a moment, and may still write into the test's directories.
-func (p *Instance) kill() {
-	p.Cmd.Process.Kill()
-	p.Out.Close()
-	p.Wait()
-	if p.Cmd.SysProcAttr != nil {
+// kill also waits for the plugins. Outside Linux they outlive the proxy for a moment, and may still write into the
+// test's directories.
+func (i *Instance) kill() {
+	i.Cmd.Process.Kill()
+	i.Out.Close()
+	i.Wait()
+	if i.Cmd.SysProcAttr != nil {
 		return // the process ids may belong to another namespace
 	}
-	for _, pid := range p.PluginPIDs(0) {
-		testkit.Eventually(p.T, "the plugins to exit", func() bool { return testkit.HasExited(pid) })
+	for _, pid := range i.PluginPIDs(0) {
+		testkit.Eventually(i.T, "the plugins to exit", func() bool { return testkit.HasExited(pid) })
 	}
 }
 
-func (p *Instance) notePlugin(line map[string]any) {
+func (i *Instance) recordPluginPID(line map[string]any) {
 	pid, err := strconv.Atoi(fmt.Sprint(line["pid"]))
 	if err != nil || line["message"] != "plugin runs" {
 		return
 	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.plugins = append(p.plugins, pid)
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	i.plugins = append(i.plugins, pid)
 }
 
 // PluginPIDs waits until n plugin processes have started, and returns the ids of all that have.
-func (p *Instance) PluginPIDs(n int) (pids []int) {
-	p.T.Helper()
-	testkit.Eventually(p.T, fmt.Sprint(n, " plugins to start"), func() bool {
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		pids = slices.Clone(p.plugins)
+func (i *Instance) PluginPIDs(n int) (pids []int) {
+	i.T.Helper()
+	testkit.Eventually(i.T, fmt.Sprint(n, " plugins to start"), func() bool {
+		i.mu.Lock()
+		defer i.mu.Unlock()
+		pids = slices.Clone(i.plugins)
 		return len(pids) >= n
 	})
 	return pids
 }
 
-// Line waits for a log line whose field contains value.
-func (p *Instance) Line(field, value string) map[string]any {
-	p.T.Helper()
-	late := time.After(Patience)
+// AwaitLogLine waits for a log line whose field contains value.
+func (i *Instance) AwaitLogLine(field, value string) map[string]any {
+	i.T.Helper()
+	late := time.After(Timeout)
 	for {
 		select {
-		case l, ok := <-p.log:
+		case l, ok := <-i.log:
 			if !ok {
-				p.T.Fatalf("ended without a line with %s %s", field, value)
+				i.T.Fatalf("ended without a line with %s %s", field, value)
 			}
 			if s, _ := l[field].(string); strings.Contains(s, value) {
 				return l
 			}
 		case <-late:
-			p.T.Fatalf("no line with %s %s", field, value)
+			i.T.Fatalf("no line with %s %s", field, value)
 		}
 	}
 }
 
 // Wait returns the exit status.
-func (p *Instance) Wait() int {
-	late := time.AfterFunc(Patience, func() { p.Cmd.Process.Kill() })
+func (i *Instance) Wait() int {
+	late := time.AfterFunc(Timeout, func() { i.Cmd.Process.Kill() })
 	defer late.Stop()
-	for range p.log {
+	for range i.log {
 	}
-	p.Cmd.Wait()
-	return p.Cmd.ProcessState.ExitCode()
+	i.Cmd.Wait()
+	return i.Cmd.ProcessState.ExitCode()
 }
 
 // Signal sends a signal to the process.
-func (p *Instance) Signal(s os.Signal) {
-	p.T.Helper()
-	if err := p.Cmd.Process.Signal(s); err != nil {
-		p.T.Fatal(err)
+func (i *Instance) Signal(s os.Signal) {
+	i.T.Helper()
+	if err := i.Cmd.Process.Signal(s); err != nil {
+		i.T.Fatal(err)
 	}
 }
 
 // Get returns the status and body of a path of the admin port.
-func (p *Instance) Get(path string) (int, string) {
-	p.T.Helper()
-	r, err := http.Get("http://" + p.Admin + path)
+func (i *Instance) Get(path string) (int, string) {
+	i.T.Helper()
+	r, err := http.Get("http://" + i.Admin + path)
 	if err != nil {
-		p.T.Fatal(err)
+		i.T.Fatal(err)
 	}
 	defer r.Body.Close()
 	b, err := io.ReadAll(r.Body)
 	if err != nil {
-		p.T.Fatal(err)
+		i.T.Fatal(err)
 	}
 	return r.StatusCode, string(b)
 }
 
-// Answers waits until a path of the admin port returns this status.
-func (p *Instance) Answers(path string, want int) {
-	p.T.Helper()
-	testkit.Eventually(p.T, fmt.Sprint(path, " to be ", want), func() bool {
-		status, _ := p.Get(path)
+// AwaitHTTPStatus waits until a path of the admin port returns this status.
+func (i *Instance) AwaitHTTPStatus(path string, want int) {
+	i.T.Helper()
+	testkit.Eventually(i.T, fmt.Sprint(path, " to be ", want), func() bool {
+		status, _ := i.Get(path)
 		return status == want
 	})
 }
 
 // AwaitPlugins waits until all plugins run. After ten seconds, ackproxy serves without one that is still starting.
-func (p *Instance) AwaitPlugins() {
-	p.T.Helper()
+func (i *Instance) AwaitPlugins() {
+	i.T.Helper()
 	down := regexp.MustCompile(`(?m)^ackproxy_plugin_up\{.*\} 0$`)
-	testkit.Eventually(p.T, "all plugins to run", func() bool {
-		status, metrics := p.Get("/metrics")
+	testkit.Eventually(i.T, "all plugins to run", func() bool {
+		status, metrics := i.Get("/metrics")
 		return status == http.StatusOK && !down.MatchString(metrics)
 	})
 }
 
 // Dial connects a client.
-func (p *Instance) Dial() net.Conn {
-	p.T.Helper()
-	c, err := net.Dial("tcp", p.Address)
+func (i *Instance) Dial() net.Conn {
+	i.T.Helper()
+	c, err := net.Dial("tcp", i.Address)
 	if err != nil {
-		p.T.Fatal(err)
+		i.T.Fatal(err)
 	}
-	p.T.Cleanup(func() { c.Close() })
-	c.SetDeadline(time.Now().Add(Patience))
+	i.T.Cleanup(func() { c.Close() })
+	c.SetDeadline(time.Now().Add(Timeout))
 	return c
 }
 
-// Ask sends a request and reads its response.
-func Ask(t *testing.T, c net.Conn, request []byte) []byte {
+// RoundTrip sends a request and reads its response.
+func RoundTrip(t *testing.T, c net.Conn, request []byte) []byte {
 	t.Helper()
 	if _, err := c.Write(request); err != nil {
 		t.Fatal(err)
 	}
+
 	size := make([]byte, 4)
 	if _, err := io.ReadFull(c, size); err != nil {
 		t.Fatal(err)
 	}
+
 	answer := make([]byte, binary.BigEndian.Uint32(size))
 	if _, err := io.ReadFull(c, answer); err != nil {
 		t.Fatal(err)
@@ -224,14 +232,15 @@ func Cluster(t *testing.T, options ...kfake.Opt) string {
 	return testkit.Broker(t, options...).ListenAddrs()[0]
 }
 
-// HangsUp returns the address of a broker that closes every connection. Clients give up on it faster than on an address
-// without a broker.
-func HangsUp(t *testing.T) string {
+// DisconnectingBroker returns the address of a broker that closes every connection. Clients give up on it faster than
+// on an address without a broker.
+func DisconnectingBroker(t *testing.T) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	t.Cleanup(func() { l.Close() })
 	go func() {
 		for {

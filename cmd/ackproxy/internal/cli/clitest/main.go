@@ -37,9 +37,12 @@ func MainOf(m *testing.M, root func() *cobra.Command) {
 	if len(os.Args) > 1 && os.Args[1] == PluginArg {
 		ServePlugin()
 	}
-	if os.Getenv("TEST_AS_ACKPROXY") != "" || len(os.Args) > 1 && os.Args[1] == "plugins" { // the second is a stock plugin
+
+	// the second is a stock plugin
+	if os.Getenv("TEST_AS_ACKPROXY") != "" || (len(os.Args) > 1 && os.Args[1] == "plugins") {
 		os.Exit(Execute(os.Args[1:], os.Stdin, os.Stdout, os.Stderr))
 	}
+
 	// Commands print local times, and tests compare them with fixed text.
 	time.Local = time.UTC
 	os.Setenv("TZ", "UTC")

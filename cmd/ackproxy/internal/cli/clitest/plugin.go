@@ -22,8 +22,8 @@ import (
 // PluginArg makes the test binary run as a plugin.
 const PluginArg = "serve-as-plugin"
 
-// gives is a plugin that releases rejected records of "orders", observes, and sends clients to the host "edge".
-type gives struct {
+// testPlugin is a plugin that releases rejected records of "orders", observes, and sends clients to the host "edge".
+type testPlugin struct {
 	Host    string // instead of "edge"
 	Fail    bool
 	Tells   bool // return the request as an error
@@ -35,7 +35,7 @@ type gives struct {
 // ServePlugin runs the test binary as a plugin.
 func ServePlugin() {
 	sdk.Serve(func(config []byte) (policy.Policy, error) {
-		p := gives{}
+		p := testPlugin{}
 		if err := json.Unmarshal(config, &p); err != nil {
 			return nil, err
 		}
@@ -48,11 +48,11 @@ func ServePlugin() {
 	})
 }
 
-func (gives) Name() string { return "gives" }
+func (testPlugin) Name() string { return "gives" }
 
-func (gives) Traits() policy.Traits { return policy.Traits{Budget: Patience, Records: true} }
+func (testPlugin) Traits() policy.Traits { return policy.Traits{Budget: Timeout, Records: true} }
 
-func (p gives) Observe(o *policy.Outcome) {
+func (p testPlugin) Observe(o *policy.Outcome) {
 	for ack := range o.Applied() {
 		if p.Crashes && ack.Type == policy.Reject {
 			panic("no webhook")
@@ -60,7 +60,7 @@ func (p gives) Observe(o *policy.Outcome) {
 	}
 }
 
-func (p gives) Decide(_ context.Context, r *policy.Request) (v policy.Verdict, err error) {
+func (p testPlugin) Decide(_ context.Context, r *policy.Request) (v policy.Verdict, err error) {
 	if p.Fail {
 		return v, errors.New("not in the mood")
 	}
@@ -71,6 +71,7 @@ func (p gives) Decide(_ context.Context, r *policy.Request) (v policy.Verdict, e
 		}
 		return v, errors.New(seen)
 	}
+
 	if p.Reads {
 		for ack := range r.Acks() {
 			record, err := r.Records.Record(ack.TopicID, ack.Partition, ack.Offset)
@@ -81,17 +82,25 @@ func (p gives) Decide(_ context.Context, r *policy.Request) (v policy.Verdict, e
 		}
 		return v, nil
 	}
+
 	for _, q := range r.Partitions {
 		for _, x := range q.Ranges {
 			if x.Type == policy.Reject {
-				v.Edits = append(v.Edits, policy.Edit{TopicID: q.TopicID, Partition: q.Index, First: x.First, Last: x.Last, Type: policy.Release})
+				v.Edits = append(v.Edits, policy.Edit{
+					TopicID:   q.TopicID,
+					Partition: q.Index,
+					First:     x.First,
+					Last:      x.Last,
+					Type:      policy.Release,
+				})
 			}
 		}
 	}
+
 	return v, nil
 }
 
-func (p gives) Endpoints(_ context.Context, c *policy.Client, _ []policy.Node) (policy.Table, error) {
+func (p testPlugin) Endpoints(_ context.Context, c *policy.Client, _ []policy.Node) (policy.Table, error) {
 	if p.Tells {
 		return policy.Table{Host: c.ClientID + "." + strings.TrimPrefix(c.Principal.Name, "User:")}, nil
 	}
@@ -105,21 +114,26 @@ func PluginFile(t *testing.T) (path, sum string) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	content, err := os.ReadFile(self)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	dir := t.TempDir()
 	path = filepath.Join(dir, "plugin")
 	testkit.WriteProgram(t, path, content)
+
 	if err := os.Chmod(dir, 0o700); err != nil {
 		t.Fatal(err)
 	}
+
 	s := sha256.Sum256(content)
 	return path, hex.EncodeToString(s[:])
 }
 
 // PolicyLine returns an entry of policies for a plugin.
 func PolicyLine(name, path, sum, more string) string {
-	return fmt.Sprintf("  - {name: %s, plugin: {path: %s, sha256: %q, args: [%s]}%s}\n", name, path, sum, PluginArg, more)
+	return fmt.Sprintf("  - {name: %s, plugin: {path: %s, sha256: %q, args: [%s]}%s}\n",
+		name, path, sum, PluginArg, more)
 }

@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// Suggested returns the arguments of each ackproxy command that has a line of its own in an output, as a shell reads them.
+// Suggested returns the arguments of each ackproxy command that has a line of its own in an output, as a shell reads
+// them.
 func Suggested(t *testing.T, output string) (commands [][]string) {
 	t.Helper()
 	for line := range strings.Lines(output) {
@@ -20,5 +21,6 @@ func Suggested(t *testing.T, output string) (commands [][]string) {
 		}
 		commands = append(commands, strings.Split(strings.TrimSuffix(string(words), "\x00"), "\x00"))
 	}
+
 	return commands
 }

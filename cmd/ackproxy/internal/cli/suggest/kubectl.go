@@ -26,16 +26,16 @@ func UseKubectl(k Kubectl) { kubectl = &k }
 // ViaKubectl reports whether suggested commands use the plugin, which finds the cluster and the rules itself.
 func ViaKubectl() bool { return kubectl != nil }
 
-func (k *Kubectl) program() Program {
+func (k *Kubectl) programWithFlags() Program {
 	words := []string{kubectlProgram}
 	for _, flag := range k.Flags {
-		words = append(words, quote(flag))
+		words = append(words, shellQuote(flag))
 	}
 	return Program(strings.Join(words, " "))
 }
 
-// userArguments undoes what the plugin has done to a command line.
-func (k *Kubectl) userArguments(args []string) (kept []string) {
+// restoreUserArguments undoes what the plugin has done to a command line.
+func (k *Kubectl) restoreUserArguments(args []string) (kept []string) {
 	for i := 0; i < len(args); i++ {
 		isNextStdin := i+1 < len(args) && args[i+1] == "-"
 		switch arg := args[i]; {
@@ -50,6 +50,7 @@ func (k *Kubectl) userArguments(args []string) (kept []string) {
 			kept = append(kept, arg)
 		}
 	}
+
 	return kept
 }
 
@@ -65,6 +66,7 @@ func InText(text string) string {
 	if kubectl == nil {
 		return text
 	}
+
 	return mentionedCommand.ReplaceAllStringFunc(text, func(mention string) string {
 		switch command, isBare := strings.CutPrefix(mention, "ackproxy "); {
 		case !isBare, command == "validate --rules": // that reads a local file
@@ -73,7 +75,7 @@ func InText(text string) string {
 			// The plugin would check the web UI's user, and pass while a sidecar cannot write its dead letters.
 			return BesideScript + " " + command
 		default:
-			return string(kubectl.program()) + " " + command
+			return string(kubectl.programWithFlags()) + " " + command
 		}
 	})
 }

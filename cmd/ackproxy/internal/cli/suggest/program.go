@@ -14,31 +14,31 @@ const DemoDir = "ackproxy-demo-"
 type Program string
 
 // ProgramAt returns the program with a path.
-func ProgramAt(path string) Program { return Program(quote(path)) }
+func ProgramAt(path string) Program { return Program(shellQuote(path)) }
 
 // Command returns the command line with these arguments.
 func (p Program) Command(args ...string) string {
-	if kubectl != nil && p == kubectl.program() {
-		args = kubectl.userArguments(args)
+	if kubectl != nil && p == kubectl.programWithFlags() {
+		args = kubectl.restoreUserArguments(args)
 	}
 
 	words := []string{cmp.Or(string(p), "ackproxy")}
 	for _, arg := range args {
-		words = append(words, quote(arg))
+		words = append(words, shellQuote(arg))
 	}
 	return strings.Join(words, " ")
 }
 
-// ThisProgram repeats the two ways to start ackproxy before it is installed: the link of a demo, and "go run" in a checkout.
-// It also repeats the kubectl plugin.
+// ThisProgram repeats the two ways to start ackproxy before it is installed: the link of a demo, and "go run" in a
+// checkout. It also repeats the kubectl plugin.
 func ThisProgram() Program {
 	if kubectl != nil {
-		return kubectl.program()
+		return kubectl.programWithFlags()
 	}
-	return programOf(os.Args[0])
+	return programFromExecutablePath(os.Args[0])
 }
 
-func programOf(path string) Program {
+func programFromExecutablePath(path string) Program {
 	if strings.HasPrefix(filepath.Base(filepath.Dir(path)), DemoDir) {
 		return ProgramAt(path)
 	}

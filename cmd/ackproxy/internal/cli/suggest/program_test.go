@@ -12,7 +12,7 @@ func TestProgramOf(t *testing.T) {
 		"/tmp/go-build123/b001/ackproxy.test":   "ackproxy report",
 		"/cache/go-build/0a/0a1b2c3-d/ackproxy": "go run ./cmd/ackproxy report",
 	} {
-		if got := programOf(path).Command("report"); got != want {
+		if got := programFromExecutablePath(path).Command("report"); got != want {
 			t.Errorf("%s: got %q, want %q", path, got, want)
 		}
 	}

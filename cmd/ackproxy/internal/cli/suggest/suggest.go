@@ -24,16 +24,17 @@ func Flag(name, value string) []string {
 	return []string{name, value}
 }
 
-func printable(r rune) bool { return r != utf8.RuneError && strconv.IsPrint(r) }
+func isPrintable(r rune) bool { return r != utf8.RuneError && strconv.IsPrint(r) }
 
-// quote returns a text as one word for a shell.
-func quote(text string) string {
+// shellQuote returns a text as one word for a shell.
+func shellQuote(text string) string {
 	if plainWord.MatchString(text) {
 		return text
 	}
 	if utf8.ValidString(text) && !strings.ContainsFunc(text, func(r rune) bool { return !strconv.IsPrint(r) }) {
 		return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
 	}
+
 	// Plain quotes would not keep a terminal from acting on control characters.
 	var escaped strings.Builder
 	for _, b := range []byte(text) {
@@ -48,7 +49,7 @@ func Filter(key, text string) string {
 	var pattern strings.Builder
 	for _, r := range text {
 		switch {
-		case !printable(r):
+		case !isPrintable(r):
 			r = '?'
 		case strings.ContainsRune(`*?[\`, r):
 			pattern.WriteByte('\\')

@@ -28,21 +28,39 @@ type Glyphs struct {
 
 // Glyphs for terminals with and without UTF-8.
 var (
-	Box = Glyphs{Across: "─", Down: "│", Cross: "┼", Full: "█", Empty: "░", Levels: strings.Split("▁▂▃▄▅▆▇█", ""),
-		Arrow: "→", Dash: "–", Dot: "·"}
-	ASCII = Glyphs{Across: "-", Down: "|", Cross: "+", Full: "#", Empty: ".", Levels: strings.Split("_.-=*#", ""),
-		Arrow: "->", Dash: "-", Dot: "-"}
+	Box = Glyphs{
+		Across: "─",
+		Down:   "│",
+		Cross:  "┼",
+		Full:   "█",
+		Empty:  "░",
+		Levels: strings.Split("▁▂▃▄▅▆▇█", ""),
+		Arrow:  "→",
+		Dash:   "–",
+		Dot:    "·",
+	}
+	ASCII = Glyphs{
+		Across: "-",
+		Down:   "|",
+		Cross:  "+",
+		Full:   "#",
+		Empty:  ".",
+		Levels: strings.Split("_.-=*#", ""),
+		Arrow:  "->",
+		Dash:   "-",
+		Dot:    "-",
+	}
 )
 
-// Look says what a writer can show.
-type Look struct {
+// Theme says what a writer can show.
+type Theme struct {
 	Color bool
 	Glyphs
 }
 
-// LookOf decides by NO_COLOR and the locale. Box characters need UTF-8.
-func LookOf(terminal bool, getenv func(string) string) Look {
-	l := Look{Color: terminal && getenv("NO_COLOR") == "" && getenv("TERM") != "dumb", Glyphs: ASCII}
+// DetectTheme decides by NO_COLOR and the locale. Box characters need UTF-8.
+func DetectTheme(terminal bool, getenv func(string) string) Theme {
+	l := Theme{Color: terminal && getenv("NO_COLOR") == "" && getenv("TERM") != "dumb", Glyphs: ASCII}
 	for _, name := range []string{"LC_ALL", "LC_CTYPE", "LANG"} {
 		if v := strings.ToUpper(getenv(name)); v != "" {
 			if strings.Contains(v, "UTF-8") || strings.Contains(v, "UTF8") {
@@ -55,8 +73,8 @@ func LookOf(terminal bool, getenv func(string) string) Look {
 }
 
 // Paint adds a style to text, if there are colours.
-func (l Look) Paint(s Style, text string) string {
-	if !l.Color || s == Plain || text == "" {
+func (t Theme) Paint(s Style, text string) string {
+	if !t.Color || s == Plain || text == "" {
 		return text
 	}
 	return "\x1b[" + string(s) + "m" + text + "\x1b[0m"

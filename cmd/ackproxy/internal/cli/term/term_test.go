@@ -28,7 +28,7 @@ func TestLook(t *testing.T) {
 		{true, false, false, []string{"TERM=dumb"}},
 		{false, false, true, []string{"LANG=C.UTF-8"}},
 	} {
-		l := LookOf(c.terminal, env(c.env...))
+		l := DetectTheme(c.terminal, env(c.env...))
 		if l.Color != c.color || (l.Across == Box.Across) != c.box {
 			t.Errorf("%v: color %v, %q", c.env, l.Color, l.Across)
 		}

@@ -44,11 +44,11 @@ func Visible(text string) string {
 	return strconv.Quote(text)
 }
 
-// controls matches characters that control a terminal or are invisible, and that JSON does not escape.
-var controls = regexp.MustCompile(`[\x7f-\x{9f}\x{200b}-\x{200f}\x{202a}-\x{202e}\x{2066}-\x{2069}]`)
+// controlCharacters matches characters that control a terminal or are invisible, and that JSON does not escape.
+var controlCharacters = regexp.MustCompile(`[\x7f-\x{9f}\x{200b}-\x{200f}\x{202a}-\x{202e}\x{2066}-\x{2069}]`)
 
-// Few lists the first of some names, as Visible does, and counts the others.
-func Few(names []string, most int) string {
+// JoinFirst lists the first of some names, as Visible does, and counts the others.
+func JoinFirst(names []string, most int) string {
 	var shown []string
 	for _, name := range names[:min(len(names), most)] {
 		shown = append(shown, Visible(name))
@@ -67,7 +67,9 @@ func WriteJSON(w io.Writer, v any) error {
 	e.SetEscapeHTML(false)
 	err := e.Encode(v)
 	if err == nil {
-		_, err = w.Write(controls.ReplaceAllFunc(line.Bytes(), func(c []byte) []byte { return fmt.Appendf(nil, `\u%04x`, bytes.Runes(c)[0]) }))
+		_, err = w.Write(controlCharacters.ReplaceAllFunc(line.Bytes(), func(c []byte) []byte {
+			return fmt.Appendf(nil, `\u%04x`, bytes.Runes(c)[0])
+		}))
 	}
 	return err
 }

@@ -118,7 +118,7 @@ func threeRuns(t *testing.T, key, compress string, n int64) []string {
 
 func expect(t *testing.T, status int, text string, args ...string) {
 	t.Helper()
-	if r := clitest.Reading("", append([]string{"audit", "verify"}, args...)...); r.Status != status ||
+	if r := clitest.RunWithStdin("", append([]string{"audit", "verify"}, args...)...); r.Status != status ||
 		!strings.Contains(r.Out+r.Err, text) {
 		t.Errorf("status %d, want %d and %q:\n%s%s", r.Status, status, text, r.Out, r.Err)
 	}
@@ -199,7 +199,7 @@ func TestTopic(t *testing.T) {
 			Type:         audit.Kafka,
 			Topic:        "audit",
 			Cluster:      &audit.Cluster{Bootstrap: []string{broker}},
-			FlushTimeout: clitest.Patience,
+			FlushTimeout: clitest.Timeout,
 		}
 		must(0, run(t, sink, state, key, 1100).Close(t.Context()))
 	}

@@ -462,7 +462,7 @@ func BenchmarkRuns(b *testing.B) {
 		log := manyRuns(n)
 		b.Run(fmt.Sprint(n), func(b *testing.B) {
 			for b.Loop() {
-				clitest.Reading(log, "audit", "verify", "-")
+				clitest.RunWithStdin(log, "audit", "verify", "-")
 			}
 			b.ReportMetric(float64(b.Elapsed().Microseconds())/float64(b.N*n), "µs/run")
 		})
@@ -472,7 +472,7 @@ func BenchmarkRuns(b *testing.B) {
 func TestManyRuns(t *testing.T) {
 	t.Parallel()
 	runs := testenv.Rounds(20_000, 4000)
-	r := clitest.Reading(manyRuns(runs), "audit", "verify", "-")
+	r := clitest.RunWithStdin(manyRuns(runs), "audit", "verify", "-")
 	if r.Status != 0 || !strings.Contains(r.Out, fmt.Sprintf("of %d lines", 3*runs)) || strings.Count(r.Out, "\n") > 50 {
 		t.Errorf("verify: got status %d, want 0 and at most 50 lines about all events: %.2000s%s",
 			r.Status, r.Out, r.Err)

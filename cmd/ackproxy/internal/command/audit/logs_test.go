@@ -107,9 +107,9 @@ func args(all ...any) (flat []string) {
 func judged(t *testing.T, want string, arguments ...any) result {
 	t.Helper()
 	command := args("audit", "verify", args(arguments...))
-	text := clitest.Reading("", command...)
+	text := clitest.RunWithStdin("", command...)
 
-	strict := clitest.Reading("", append(command, "--strict", "-o=json")...)
+	strict := clitest.RunWithStdin("", append(command, "--strict", "-o=json")...)
 	var r result
 	if err := json.Unmarshal([]byte(strict.Out), &r); err != nil {
 		t.Fatalf("parsing the JSON of verify: %v: %s%s", err, strict.Out, strict.Err)
@@ -140,7 +140,7 @@ func judged(t *testing.T, want string, arguments ...any) result {
 
 func exported(t *testing.T, arguments ...any) []string {
 	t.Helper()
-	r := clitest.Reading("", args("audit", "export", args(arguments...))...)
+	r := clitest.RunWithStdin("", args("audit", "export", args(arguments...))...)
 	if r.Status != 0 {
 		t.Fatalf("export: status %d: %s", r.Status, r.Err)
 	}

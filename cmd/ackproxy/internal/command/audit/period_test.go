@@ -127,7 +127,7 @@ func TestRepeatedDigest(t *testing.T) {
 	stopped(next)
 
 	for _, lines := range [][]string{linesOf(crashed, next), linesOf(next, crashed)} {
-		export := clitest.Reading(strings.Join(lines, ""), args("audit", "export", period(1, 2))...)
+		export := clitest.RunWithStdin(strings.Join(lines, ""), args("audit", "export", period(1, 2))...)
 		if r := judged(t, "ok", save(t, []string{export.Out}), f.key, period(1, 2)); r.Verified != 7 {
 			t.Errorf("verified events: got %d, want 7", r.Verified)
 		}
@@ -183,7 +183,7 @@ func TestExportOfAPipe(t *testing.T) {
 	dump := slices.Concat(lines[1:], lines[100:200], []string{"hello\n"})
 	rand.New(rand.NewPCG(1, 1)).Shuffle(len(dump), func(i, j int) { dump[i], dump[j] = dump[j], dump[i] })
 
-	got := clitest.Reading(strings.Join(dump, "")+lines[0], "audit", "export")
+	got := clitest.RunWithStdin(strings.Join(dump, "")+lines[0], "audit", "export")
 	if got.Status != 0 || got.Out != string(r.Lines) ||
 		!strings.Contains(got.Err, fmt.Sprint("exported ", len(lines), " lines")) {
 		t.Errorf("export: got status %d and %d of %d bytes, want 0, the ordered log and its count: %s",
@@ -200,14 +200,14 @@ func TestExportKeepsWhatIsWrong(t *testing.T) {
 		"changed":  slices.Concat(lines, []string{sortKeys(lines[3])}),
 		"missing":  slices.Concat(lines[:9], lines[10:]),
 	} {
-		r := clitest.Reading(strings.Join(log, ""), "audit", "export", "-")
+		r := clitest.RunWithStdin(strings.Join(log, ""), "audit", "export", "-")
 		if r.Status != 0 || !strings.Contains(r.Err, "failed: the first bad place") {
 			t.Errorf("%s: got status %d, want 0 and the first bad place: %s", want, r.Status, r.Err)
 		}
 		judged(t, want, save(t, []string{r.Out}))
 	}
 
-	if r := clitest.Reading("", args("audit", "export", save(t, lines), period(-9, -8))...); r.Status != 1 ||
+	if r := clitest.RunWithStdin("", args("audit", "export", save(t, lines), period(-9, -8))...); r.Status != 1 ||
 		r.Out != "" {
 		t.Errorf("export of an empty period: got status %d, want 1 and no output: %s", r.Status, r.Out)
 	}

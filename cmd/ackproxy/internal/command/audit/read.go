@@ -60,14 +60,14 @@ func (in *inputFlags) openLog(cmd *cobra.Command, files []string, passes int64) 
 	case err != nil:
 		return nil, err
 	case !in.until.Time.IsZero() && !in.until.Time.After(in.since.Time):
-		return nil, cli.Misused(
+		return nil, cli.UsageErrorf(
 			"--until must be later than --since (for one day, write --since 2026-01-13 --until 2026-01-14)")
 	case isTopic:
 		return in.openTopic(cmd)
-	case named.Stdin(cmd):
+	case named.UsesStdin(cmd):
 		files = []string{"-"}
 	case len(files) == 0:
-		return nil, cli.Misused("name the files of the log, or its topic with --from")
+		return nil, cli.UsageErrorf("name the files of the log, or its topic with --from")
 	}
 
 	source, err := verify.OpenFiles(files, cmd.InOrStdin(), cli.Warn(cmd))

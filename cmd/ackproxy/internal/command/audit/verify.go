@@ -59,7 +59,7 @@ func (o *verifyOptions) run(cmd *cobra.Command, files []string) error {
 	for _, file := range o.keys {
 		more, err := auditdigest.ReadPublicKeys(file)
 		if err != nil {
-			return cli.Misused("--key: %w", err)
+			return cli.UsageErrorf("--key: %w", err)
 		}
 		keys = append(keys, more...)
 	}
@@ -84,7 +84,7 @@ func (o *verifyOptions) run(cmd *cobra.Command, files []string) error {
 		result.print(cmd.OutOrStdout())
 	}
 	if err == nil && !result.OK {
-		return &cli.Exit{Status: cli.StatusNo}
+		return &cli.ExitError{Status: cli.StatusNo}
 	}
 
 	return err

@@ -68,7 +68,7 @@ func checkFlagAgainstRuleTargets(
 	}
 
 	if len(elsewhere) == len(s.Rules) {
-		return cli.Misused(
+		return cli.UsageErrorf(
 			"--%s applies to no rule, because each names its own: %s (remove the flag, or %[1]s from the rules)",
 			kind, strings.Join(elsewhere, "; "))
 	}
@@ -83,7 +83,7 @@ func checkFlagAgainstRuleTargets(
 func convertErrorFlagToScenario(cmd *cobra.Command, in *app.ArmRequest) error {
 	warnings, err := in.UseError()
 	if err != nil {
-		return cli.Misused("%w", err)
+		return cli.UsageErrorf("%w", err)
 	}
 	for _, warning := range warnings {
 		cmd.PrintErrf("warning: %s\n", term.Visible(warning))

@@ -57,7 +57,7 @@ Exit codes:
 			if len(args) > 0 {
 				text, ok := chaos.Preset(args[0])
 				if !ok {
-					return cli.Misused("there is no scenario %s: write one of %s",
+					return cli.UsageErrorf("there is no scenario %s: write one of %s",
 						term.Visible(args[0]), strings.Join(chaos.Presets(), ", "))
 				}
 				_, err := cmd.OutOrStdout().Write(text)
@@ -92,7 +92,7 @@ func readScenario(
 	}
 
 	if err != nil {
-		return nil, nil, cli.Misused("%w", err)
+		return nil, nil, cli.UsageErrorf("%w", err)
 	}
 
 	s, m := chaos.Parse(text)
@@ -106,7 +106,7 @@ func readScenario(
 	}
 
 	if len(m.All) > 0 {
-		return nil, nil, &cli.Exit{Status: cli.StatusUsage}
+		return nil, nil, &cli.ExitError{Status: cli.StatusUsage}
 	}
 
 	for _, warning := range s.Warnings() {

@@ -15,7 +15,7 @@ func New() *cobra.Command {
 		Short:   "Inject faults: not in this binary, which was built without it",
 		Example: "  ackproxy chaos",
 		RunE: func(*cobra.Command, []string) error {
-			return cli.Misused("this ackproxy was built with the tag nochaos")
+			return cli.UsageErrorf("this ackproxy was built with the tag nochaos")
 		},
 	}
 }

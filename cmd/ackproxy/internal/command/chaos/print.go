@@ -90,7 +90,7 @@ func (r *scenarioReport) hasUncheckedDuplicates() bool {
 }
 
 func coloredStatus(w io.Writer, s consumertest.Status) string {
-	switch look := term.LookOf(term.IsTerminal(w), os.Getenv); s {
+	switch look := term.DetectTheme(term.IsTerminal(w), os.Getenv); s {
 	case consumertest.Passed:
 		return look.Paint(term.Green, "ok    ")
 	case consumertest.Failed:

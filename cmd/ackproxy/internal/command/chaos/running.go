@@ -67,7 +67,7 @@ Exit codes:
 	format.Flag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if (in.Error == "") == (len(args) == 0) {
-			return cli.Misused("write a scenario, or --error with a code, but not both")
+			return cli.UsageErrorf("write a scenario, or --error with a code, but not both")
 		}
 
 		for _, names := range [][]string{in.Groups, in.Topics} {
@@ -78,12 +78,12 @@ Exit codes:
 
 		d, err := settings.ParseDuration(duration)
 		if err != nil {
-			return cli.Misused("--for: %w", err)
+			return cli.UsageErrorf("--for: %w", err)
 		}
 
 		in.Seconds = d.Seconds()
 		if in.Check() != nil {
-			return cli.Misused("%w", in.Check())
+			return cli.UsageErrorf("%w", in.Check())
 		}
 
 		in.RatioUnset = !cmd.Flags().Changed("ratio")
@@ -148,18 +148,18 @@ func callAdminAndPrintStatus(
 		return cli.Failed(err)
 	}
 	if len(body) > 1<<20 {
-		return cli.Misused("the scenario is too large: a running proxy takes at most 1 MiB")
+		return cli.UsageErrorf("the scenario is too large: a running proxy takes at most 1 MiB")
 	}
 
 	method, path, _ := strings.Cut(route, " ")
 	base, err := settings.AdminURL(admin)
 	if err != nil {
-		return cli.Misused("--admin: %w", err)
+		return cli.UsageErrorf("--admin: %w", err)
 	}
 
 	req, err := http.NewRequestWithContext(cli.ContextOf(cmd), method, base+path, bytes.NewReader(body))
 	if err != nil {
-		return cli.Misused("--admin: %w", err)
+		return cli.UsageErrorf("--admin: %w", err)
 	}
 
 	req.Header.Set("Content-Type", "application/json")

@@ -18,7 +18,7 @@ import (
 // chaosIs waits until the proxy reports this status.
 func chaosIs(p *clitest.Instance, want string) {
 	p.T.Helper()
-	late := time.Now().Add(clitest.Patience)
+	late := time.Now().Add(clitest.Timeout)
 	for {
 		out, err := clitest.Command(p.T, "chaos", "status", "--admin", p.Admin).Output()
 		if strings.Contains(string(out), want) {
@@ -61,7 +61,7 @@ func TestChaosKillSwitches(t *testing.T) {
 		arm(p)
 		end()
 		chaosIs(p, `Nothing is armed. Scenario "lock-expiry" has ended: `)
-		p.Line("ended", why)
+		p.AwaitLogLine("ended", why)
 		if err := os.Remove(file); err != nil && !os.IsNotExist(err) {
 			t.Error(err)
 		}

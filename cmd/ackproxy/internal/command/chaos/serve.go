@@ -72,14 +72,14 @@ func newChaosServeCmd() *cobra.Command {
 		traffic.Lock, err = settings.ParseDuration(lock)
 		switch {
 		case err != nil || traffic.Lock < time.Second || traffic.Lock > time.Hour:
-			return cli.Misused("--lock: write a time from 1s to 1h")
+			return cli.UsageErrorf("--lock: write a time from 1s to 1h")
 		case f.Changed("lock") && brokers != nil:
-			return cli.Misused(
+			return cli.UsageErrorf(
 				"--lock is only for the embedded broker: set share.record.lock.duration.ms of the group instead")
 		case !topicNamePattern.MatchString(traffic.Topic):
-			return cli.Misused("--topic: %s", topicHint)
+			return cli.UsageErrorf("--topic: %s", topicHint)
 		case strings.TrimSpace(traffic.Group) == "":
-			return cli.Misused("--group: write the name of a share group")
+			return cli.UsageErrorf("--group: write the name of a share group")
 		}
 
 		listen, err := cli.Listen(cmd)

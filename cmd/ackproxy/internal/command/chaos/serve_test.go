@@ -84,7 +84,7 @@ func awaitText(p *clitest.Instance, path, pattern string) {
 			p.T.Log("the last answer: ", text)
 		}
 	}()
-	testkit.Within(p.T, clitest.Patience, pattern+" in "+path, func() bool {
+	testkit.Within(p.T, clitest.Timeout, pattern+" in "+path, func() bool {
 		_, text = p.Get(path)
 		return regexp.MustCompile(pattern).MatchString(text)
 	})
@@ -368,7 +368,7 @@ func TestServeKeepsTheSettingOfAGroup(t *testing.T) {
 
 	for _, group := range []string{"team", "busy"} {
 		cmd := clitest.Command(t, "chaos", "serve", "--group", group, "--upstream", cluster.ListenAddrs()[0])
-		timer := time.AfterFunc(clitest.Patience, func() { cmd.Process.Kill() })
+		timer := time.AfterFunc(clitest.Timeout, func() { cmd.Process.Kill() })
 		out, err := cmd.CombinedOutput()
 		timer.Stop()
 		if err == nil || !strings.Contains(string(out), "reset=latest") {
@@ -437,7 +437,7 @@ func TestServeChangesNoGroupThatItCannotSee(t *testing.T) {
 	})
 
 	cmd := clitest.Command(t, "chaos", "serve", "--group", "team", "--upstream", cluster.ListenAddrs()[0])
-	defer time.AfterFunc(clitest.Patience, func() { cmd.Process.Kill() }).Stop()
+	defer time.AfterFunc(clitest.Timeout, func() { cmd.Process.Kill() }).Stop()
 
 	if out, err := cmd.CombinedOutput(); err == nil ||
 		!strings.Contains(string(out), "whether the group team is in use") {

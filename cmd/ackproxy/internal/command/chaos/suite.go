@@ -43,7 +43,7 @@ func (c *testCommand) runScenarios(reports []*scenarioReport) error {
 
 	// The report is written first and after each scenario, so that a killed job leaves no earlier success behind.
 	if err := c.writeJUnit(reports); err != nil {
-		return cli.Misused("%w", err)
+		return cli.UsageErrorf("%w", err)
 	}
 
 	for i, r := range reports {
@@ -70,7 +70,7 @@ func (c *testCommand) runScenarios(reports []*scenarioReport) error {
 	if err := c.printSummary(reports, ok); err != nil || ok {
 		return err
 	}
-	return &cli.Exit{Status: cli.StatusNo}
+	return &cli.ExitError{Status: cli.StatusNo}
 }
 
 func (c *testCommand) runScenario(ctx context.Context, r *scenarioReport) error {

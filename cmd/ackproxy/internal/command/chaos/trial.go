@@ -115,7 +115,7 @@ func newChaosTestCmd() *cobra.Command {
 func (c *testCommand) run(args []string) error {
 	dash := c.cmd.ArgsLenAtDash()
 	if dash < 1 || dash == len(args) {
-		return cli.Misused("write the scenario, then -- and the command that starts your consumer")
+		return cli.UsageErrorf("write the scenario, then -- and the command that starts your consumer")
 	}
 
 	c.Warn = newWarningPrinter(c.cmd)
@@ -150,15 +150,15 @@ const topicHint = "write up to 249 letters, digits, dots, hyphens and underscore
 func (c *testCommand) checkFlags() (err error) {
 	switch {
 	case c.Members < 1 || c.Members > maxMembers:
-		return cli.Misused("--members: write 1 to %d", maxMembers)
+		return cli.UsageErrorf("--members: write 1 to %d", maxMembers)
 	case c.allowDuplicates && c.noDuplicates:
-		return cli.Misused("write --allow-duplicates or --no-duplicates, not both")
+		return cli.UsageErrorf("write --allow-duplicates or --no-duplicates, not both")
 	case c.EvidenceTopic != "" && c.EvidenceCommand != "":
-		return cli.Misused("write --evidence-topic or --evidence-command, not both")
+		return cli.UsageErrorf("write --evidence-topic or --evidence-command, not both")
 	}
 
 	if _, known := consumertest.Compressions[c.Compression]; !known && c.Compression != "" {
-		return cli.Misused("--compression: write none, gzip, snappy, lz4 or zstd")
+		return cli.UsageErrorf("--compression: write none, gzip, snappy, lz4 or zstd")
 	}
 
 	c.Upstream, err = cli.UpstreamOfFlags(c.cmd)
@@ -171,13 +171,13 @@ func (c *testCommand) checkFlags() (err error) {
 		ports++
 	}
 	if err := c.Ports.Require(ports); err != nil {
-		return cli.Misused("%w", err)
+		return cli.UsageErrorf("%w", err)
 	}
 
 	c.OutputTopics = strings.Fields(strings.Join(c.OutputTopics, " "))
 	for _, name := range append([]string{c.topic, c.EvidenceTopic}, c.OutputTopics...) {
 		if name != "" && !topicNamePattern.MatchString(name) {
-			return cli.Misused("%q is not the name of a topic: %s", name, topicHint)
+			return cli.UsageErrorf("%q is not the name of a topic: %s", name, topicHint)
 		}
 	}
 	return nil
@@ -189,7 +189,7 @@ func (c *testCommand) compileEvidencePattern() (err error) {
 	}
 	c.EvidencePattern, err = regexp.Compile(c.pattern)
 	if err != nil {
-		return cli.Misused("--evidence-pattern: %w (write a regular expression; a bracket needs \\ before it)", err)
+		return cli.UsageErrorf("--evidence-pattern: %w (write a regular expression; a bracket needs \\ before it)", err)
 	}
 	return nil
 }
@@ -203,7 +203,7 @@ func (c *testCommand) readRecords() error {
 		c.Records, err = consumertest.ParseRecords(term.Visible(c.recordsPath), text)
 	}
 	if err != nil {
-		return cli.Misused("%w", err)
+		return cli.UsageErrorf("%w", err)
 	}
 	return nil
 }

@@ -105,7 +105,7 @@ func TestWrongInputStartsNothing(t *testing.T) {
 func TestArmLargeScenario(t *testing.T) {
 	file := clitest.ConfigFile(t, "rules: [{name: a, do: {delay: 1s}}]\n#"+strings.Repeat("<", 200_000))
 	if r := clitest.InProcess(t, "chaos", "arm", file, "--for=1m", "--group=g", "--admin",
-		clitest.HangsUp(t)); r.Status != 2 || !strings.Contains(r.Err, "1 MiB") {
+		clitest.DisconnectingBroker(t)); r.Status != 2 || !strings.Contains(r.Err, "1 MiB") {
 		t.Errorf("got status %d, want 2 and the limit of 1 MiB: %s", r.Status, r.Err)
 	}
 }

@@ -81,19 +81,19 @@ func (o *decodeOptions) checkFlags(cmd *cobra.Command, args []string) error {
 	given := cmd.Flags().Changed
 	switch {
 	case o.request && o.response:
-		return cli.Misused("--request and --response cannot be used together")
+		return cli.UsageErrorf("--request and --response cannot be used together")
 	case o.response && !(given("api-key") && given("api-version")):
-		return cli.Misused("--response needs --api-key and --api-version")
+		return cli.UsageErrorf("--response needs --api-key and --api-version")
 	case !o.response && (given("api-key") || given("api-version")):
-		return cli.Misused("--api-key and --api-version work only with --response")
+		return cli.UsageErrorf("--api-key and --api-version work only with --response")
 	case given("hex") && len(args) > 0:
-		return cli.Misused("--hex and a file cannot be used together")
+		return cli.UsageErrorf("--hex and a file cannot be used together")
 	}
 
 	if given("txn-api-key") {
 		var k config.APIKey
 		if err := k.UnmarshalText(fmt.Append(nil, o.txnKey)); err != nil {
-			return cli.Misused("--txn-api-key: %w", err)
+			return cli.UsageErrorf("--txn-api-key: %w", err)
 		}
 	}
 	return nil
@@ -105,7 +105,7 @@ func (o *decodeOptions) run(cmd *cobra.Command, args []string) error {
 	case cmd.Flags().Changed("hex"):
 		b, err := parseHexText(o.hex)
 		if err != nil || len(b) == 0 {
-			return cli.Misused("--hex: write an even number of hex digits")
+			return cli.UsageErrorf("--hex: write an even number of hex digits")
 		}
 		in = bytes.NewReader([]byte(hex.EncodeToString(b)))
 	case len(args) > 0 && args[0] != "-":
@@ -123,7 +123,7 @@ func (o *decodeOptions) run(cmd *cobra.Command, args []string) error {
 		err = cli.Failed(flushErr)
 	}
 	if err == nil && d.anomalous > 0 {
-		err = &cli.Exit{Status: cli.StatusNo}
+		err = &cli.ExitError{Status: cli.StatusNo}
 	}
 	return err
 }
@@ -144,7 +144,7 @@ func newDecoder(o *decodeOptions, out io.Writer) *decoder {
 func (d *decoder) decodeInput(in *bufio.Reader) error {
 	if head, _ := in.Peek(4); capture.IsCapture(head) {
 		if d.options.request || d.options.response {
-			return cli.Misused("a capture has both directions: remove --request and --response")
+			return cli.UsageErrorf("a capture has both directions: remove --request and --response")
 		}
 		d.flushEachFrame = true
 		return d.decodeCapture(in)

@@ -83,7 +83,7 @@ func (d *decoder) decodeCapture(in *bufio.Reader) error {
 		return d.decodeChunk(l.session, lane, c)
 	})
 
-	var e *cli.Exit
+	var e *cli.ExitError
 	if err != nil && !errors.As(err, &e) {
 		err = cli.Failed(err)
 	}

@@ -89,13 +89,13 @@ func checkFlagsAndSetDefaults(cmd *cobra.Command, o *Options, page bool) error {
 
 	switch {
 	case cmd.Flags().Changed("records") && o.Records < 1:
-		return cli.Misused("--records: write 1 or more")
+		return cli.UsageErrorf("--records: write 1 or more")
 	case o.Members < 1 || o.Members > MaxMembers:
-		return cli.Misused("--members: write 1 to %d", MaxMembers)
+		return cli.UsageErrorf("--members: write 1 to %d", MaxMembers)
 	case o.Proxies < 1 || o.Proxies > o.Members:
-		return cli.Misused("--proxies: write 1 to %d, the number of members", o.Members)
+		return cli.UsageErrorf("--proxies: write 1 to %d, the number of members", o.Members)
 	case o.Brokers < 1 || o.Brokers > MaxBrokers:
-		return cli.Misused("--brokers: write 1 to %d", MaxBrokers)
+		return cli.UsageErrorf("--brokers: write 1 to %d", MaxBrokers)
 	}
 
 	ports := o.Brokers + o.Proxies*(1+o.Brokers)
@@ -103,7 +103,7 @@ func checkFlagsAndSetDefaults(cmd *cobra.Command, o *Options, page bool) error {
 		ports++
 	}
 	if err := o.Ports.Require(ports); err != nil {
-		return cli.Misused("%w", err)
+		return cli.UsageErrorf("%w", err)
 	}
 	if o.Once && o.Records == 0 {
 		o.Records = demoRecords
@@ -147,7 +147,7 @@ func exitErrorForResult(result Result, err error) error {
 	case err != nil:
 		return cli.Failed(err)
 	case !result.Match:
-		return &cli.Exit{Status: cli.StatusNo}
+		return &cli.ExitError{Status: cli.StatusNo}
 	}
 	return nil
 }

@@ -86,7 +86,7 @@ func TestDemoFaultsAreStatus1(t *testing.T) {
 
 			err := runDemo(cmd, cli.FormatJSON, Options{Records: 100, Members: 2, Brokers: 1, Once: true,
 				Between: func(w io.Writer) io.Writer { return &lost{to: w, twice: twice} }})
-			var e *cli.Exit
+			var e *cli.ExitError
 			if !errors.As(err, &e) || e.Status != cli.StatusNo {
 				t.Errorf("%v: status 1 wanted", err)
 			}
@@ -114,7 +114,7 @@ func TestDemoStatus(t *testing.T) {
 		{Result{Match: true}, errors.New("stuck"), cli.StatusNo},
 	} {
 		err := exitErrorForResult(c.result, c.err)
-		var e *cli.Exit
+		var e *cli.ExitError
 		if got := errors.As(err, &e); got != (c.want != 0) || got && e.Status != c.want {
 			t.Errorf("%+v, %v: got %v, want status %d", c.result, c.err, err, c.want)
 		}

@@ -82,7 +82,7 @@ func startEnvironment(o Options, auditLog, log io.Writer) (s *environment, err e
 	}
 
 	s.cluster.SetGroupConfigs(group, map[string]string{"share.auto.offset.reset": "earliest"})
-	c := app.Embedded(s.cluster.ListenAddrs(), auditLog)
+	c := app.EmbeddedConfig(s.cluster.ListenAddrs(), auditLog)
 	s.certs.applyToProxyConfig(&c)
 
 	c.Policies = []config.Policy{dlqPolicy(s.cluster.ListenAddrs(), &s.certs)}

@@ -39,7 +39,7 @@ func (d *demo) buildReport() Report {
 
 // WriteText writes a readable summary. getenv is used as in NewScreen.
 func (r Result) WriteText(w io.Writer, rep Report, terminal bool, getenv func(string) string) error {
-	l := term.LookOf(terminal, getenv)
+	l := term.DetectTheme(terminal, getenv)
 	lines := []line{
 		{plainSpan(fmt.Sprintf(" %s records, delivered %s times to %d members in %s",
 			english.GroupDigits(r.Records), english.GroupDigits(r.Deliveries), rep.Members,

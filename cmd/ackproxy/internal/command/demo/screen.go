@@ -18,7 +18,7 @@ const drawEvery = 200 * time.Millisecond
 type (
 	style  = term.Style
 	glyphs = term.Glyphs
-	look   = term.Look
+	look   = term.Theme
 )
 
 const (
@@ -54,7 +54,7 @@ type Screen struct {
 // NewScreen returns a screen for a terminal. getenv provides NO_COLOR and the locale, which decides whether to use box
 // characters.
 func NewScreen(terminal *os.File, getenv func(string) string) *Screen {
-	return &Screen{w: terminal, size: func() (int, int) { return term.Size(terminal) }, look: term.LookOf(true, getenv)}
+	return &Screen{w: terminal, size: func() (int, int) { return term.Size(terminal) }, look: term.DetectTheme(true, getenv)}
 }
 
 // redrawUntilDone draws frames until ctx is cancelled, and then clears the last one.

@@ -60,11 +60,11 @@ Exit codes:
 		o.Filter, err = redrive.ParseFilter(terms)
 		switch {
 		case err != nil:
-			return cli.Misused("%w", err)
+			return cli.UsageErrorf("%w", err)
 		case len(terms) == 0 && !all:
-			return cli.Misused("choose the dead letters with --filter KEY=VALUE, or write --all")
+			return cli.UsageErrorf("choose the dead letters with --filter KEY=VALUE, or write --all")
 		case len(terms) > 0 && all:
-			return cli.Misused("--all and --filter cannot be used together")
+			return cli.UsageErrorf("--all and --filter cannot be used together")
 		}
 
 		location, err := flags.resolveLocation(cmd)

@@ -87,11 +87,11 @@ func (f *dlqFlags) resolveLocation(cmd *cobra.Command) (dlqLocation, error) {
 	if len(f.bootstrap) > 0 {
 		if cli.NamesCluster(cmd) || f.policy != "" || f.cluster != "" {
 			return dlqLocation{},
-				cli.Misused("--bootstrap and a configuration cannot be used together (write --bootstrap-server)")
+				cli.UsageErrorf("--bootstrap and a configuration cannot be used together (write --bootstrap-server)")
 		}
 		opts, err := (&dlq.Cluster{Bootstrap: f.bootstrap}).Options()
 		if err != nil {
-			return dlqLocation{}, cli.Misused("--%w", err)
+			return dlqLocation{}, cli.UsageErrorf("--%w", err)
 		}
 		return dlqLocation{opts: opts, names: dlqname.Scheme{Prefix: defaultPrefix}}, nil
 	}
@@ -114,7 +114,7 @@ func (f *dlqFlags) resolveLocation(cmd *cobra.Command) (dlqLocation, error) {
 
 	parsed, err := dlq.ParseWithUpstream(p.Config, c.Upstream.Client())
 	if err != nil {
-		return dlqLocation{}, cli.Misused("policy %s: %w", p.Name, err)
+		return dlqLocation{}, cli.UsageErrorf("policy %s: %w", p.Name, err)
 	}
 
 	cluster := parsed.Cluster
@@ -124,12 +124,12 @@ func (f *dlqFlags) resolveLocation(cmd *cobra.Command) (dlqLocation, error) {
 		var known bool
 		cluster, known = parsed.Clusters[f.cluster]
 		if !known {
-			return dlqLocation{}, cli.Misused("--cluster: policy %s has no cluster %q", p.Name, f.cluster)
+			return dlqLocation{}, cli.UsageErrorf("--cluster: policy %s has no cluster %q", p.Name, f.cluster)
 		}
 	}
 
 	source := sourceClusterIfSeparate(c, &parsed, cluster)
-	cluster = dlq.Cluster(cli.Redirect(cmd, c, kafkaclient.Cluster(cluster), ""))
+	cluster = dlq.Cluster(cli.RedirectCluster(cmd, c, kafkaclient.Cluster(cluster), ""))
 	opts, err := cluster.Options()
 	if err != nil {
 		return dlqLocation{}, cli.Failed(fmt.Errorf("policy %s: %w", p.Name, settings.PrefixErrorKey(key, err)))
@@ -165,7 +165,7 @@ func (f *dlqFlags) locationWithoutPolicy(cmd *cobra.Command) (dlqLocation, error
 
 	opts, err := cluster.Options("ackproxy-reader")
 	if err != nil {
-		return dlqLocation{}, cli.Misused("the cluster of the dead letters: %s", term.Visible(err.Error()))
+		return dlqLocation{}, cli.UsageErrorf("the cluster of the dead letters: %s", term.Visible(err.Error()))
 	}
 	return dlqLocation{opts: opts, names: dlqname.Scheme{Prefix: defaultPrefix}}, nil
 }
@@ -185,9 +185,9 @@ func addFilterFlag(cmd *cobra.Command, terms *[]string) {
 func requireSingleTopic(cmd *cobra.Command, topics []string) (string, error) {
 	switch {
 	case len(slices.Compact(slices.Clone(topics))) > 1:
-		return "", cli.Misused("--topic: a run reads one topic, so run the command for each")
+		return "", cli.UsageErrorf("--topic: a run reads one topic, so run the command for each")
 	case cmp.Or(topics...) == "":
-		return "", cli.Misused("--topic is missing (%s lists the topics)", suggestDLQCommand(cmd, "inspect"))
+		return "", cli.UsageErrorf("--topic is missing (%s lists the topics)", suggestDLQCommand(cmd, "inspect"))
 	}
 	return topics[0], nil
 }
@@ -200,7 +200,7 @@ var credentialFileKey = regexp.MustCompile(
 // this machine: plugins are not started here, and the files of the chosen cluster are checked later.
 func (f *dlqFlags) loadConfig(cmd *cobra.Command) (c config.Config, err error) {
 	return f.from.Load(cmd, app.Builtins(), func(p config.Problem) bool {
-		return cli.OfPlugin.MatchString(p.Key) || credentialFileKey.MatchString(p.Key)
+		return cli.PluginFileKeys.MatchString(p.Key) || credentialFileKey.MatchString(p.Key)
 	})
 }
 
@@ -221,14 +221,14 @@ func (f *dlqFlags) findDLQPolicy(all []config.Policy) (*config.Policy, error) {
 	case len(found) == 1:
 		return found[0], nil
 	case len(names) == 0:
-		return nil, cli.Misused(
+		return nil, cli.UsageErrorf(
 			"the configuration has no policy of builtin dlq (name the file with -c, or use --bootstrap-server ADDR)")
 	case len(found) == 0:
-		return nil, cli.Misused("--policy: there is no policy %q (write one of %s)",
+		return nil, cli.UsageErrorf("--policy: there is no policy %q (write one of %s)",
 			f.policy, strings.Join(names, ", "))
 	}
 
-	return nil, cli.Misused("several policies write dead letters (add --policy with one of %s)",
+	return nil, cli.UsageErrorf("several policies write dead letters (add --policy with one of %s)",
 		strings.Join(names, ", "))
 }
 

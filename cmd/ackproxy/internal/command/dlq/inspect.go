@@ -73,16 +73,16 @@ func (i *inspection) bindCommand() {
 	cmd.RunE = func(cmd *cobra.Command, _ []string) (err error) {
 		i.filter, err = redrive.ParseFilter(terms)
 		if err != nil {
-			return cli.Misused("%w", err)
+			return cli.UsageErrorf("%w", err)
 		}
 		if i.limit < 0 {
-			return cli.Misused("--limit must not be negative")
+			return cli.UsageErrorf("--limit must not be negative")
 		}
 
 		i.cluster = flags.cluster
 		if spool != "" && len(flags.bootstrap) == 0 && !cli.NamesCluster(cmd) {
 			if flags.policy != "" || flags.cluster != "" {
-				return cli.Misused("--policy and --cluster need a configuration (-c)")
+				return cli.UsageErrorf("--policy and --cluster need a configuration (-c)")
 			}
 			return i.run(dlqLocation{}, spool)
 		}

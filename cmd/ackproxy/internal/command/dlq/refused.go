@@ -42,9 +42,9 @@ Exit codes:
 		outcome := ""
 		switch {
 		case dir == "":
-			return cli.Misused("--spool is missing (write STATE/dlq-NAME, as in /var/lib/ackproxy/dlq-dlq)")
+			return cli.UsageErrorf("--spool is missing (write STATE/dlq-NAME, as in /var/lib/ackproxy/dlq-dlq)")
 		case retry && remove:
-			return cli.Misused("--retry and --delete cannot be used together")
+			return cli.UsageErrorf("--retry and --delete cannot be used together")
 		case retry:
 			request = spoolrequest.Retry
 			outcome = "; the proxy now tries the refused ones again"

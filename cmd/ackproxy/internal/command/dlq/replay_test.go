@@ -13,7 +13,7 @@ import (
 // wantOutput runs a dlq command, and checks its exit code and parts of its output.
 func wantOutput(t *testing.T, stdin, args string, status int, parts ...string) clitest.Result {
 	t.Helper()
-	r := clitest.Reading(stdin, strings.Fields("dlq "+args)...)
+	r := clitest.RunWithStdin(stdin, strings.Fields("dlq "+args)...)
 	for _, part := range parts {
 		if r.Status != status || !strings.Contains(r.Out+r.Err, part) {
 			t.Errorf("%s: got %+v, want exit code %d and %q", args, r, status, part)

@@ -54,9 +54,9 @@ func requireSourceCluster(ctx context.Context, location dlqLocation) error {
 	}
 	switch {
 	case err != nil:
-		return cli.Misused("--reread: the DLQ may be in another cluster than the records: %w (%s)", err, remedy)
+		return cli.UsageErrorf("--reread: the DLQ may be in another cluster than the records: %w (%s)", err, remedy)
 	case sourceID != deadLetterID:
-		return cli.Misused("--reread: the DLQ is in another cluster than the records (%s)", remedy)
+		return cli.UsageErrorf("--reread: the DLQ is in another cluster than the records (%s)", remedy)
 	}
 	return nil
 }

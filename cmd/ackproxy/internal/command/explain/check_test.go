@@ -16,7 +16,7 @@ import (
 
 func expectState(t *testing.T, want, log string, args ...string) {
 	t.Helper()
-	r := clitest.Reading(log, append([]string{"explain", "-o", "json"}, args...)...)
+	r := clitest.RunWithStdin(log, append([]string{"explain", "-o", "json"}, args...)...)
 	var got struct{ State, Cause string }
 	if err := json.NewDecoder(strings.NewReader(r.Out)).Decode(&got); err != nil {
 		t.Fatalf("parsing the JSON of explain: %v: %+v", err, r)

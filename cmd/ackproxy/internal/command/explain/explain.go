@@ -144,7 +144,7 @@ func (e *explainer) resolveRecordsToExplain(arg string) ([]subject, error) {
 
 	record, err := source.ParseRecord(arg)
 	if err != nil {
-		return nil, cli.Misused("%s: %w", term.Visible(arg), err)
+		return nil, cli.UsageErrorf("%s: %w", term.Visible(arg), err)
 	}
 	if cli.NamesCluster(e.cmd) {
 		err = e.openRecordTopic(record.Topic)
@@ -153,10 +153,10 @@ func (e *explainer) resolveRecordsToExplain(arg string) ([]subject, error) {
 }
 
 func (e *explainer) explainFromProxyOrFiles(subjects []subject) ([]*explanation, error) {
-	if err := e.in.AskProxy(e.cmd); err != nil {
+	if err := e.in.QueryProxy(e.cmd); err != nil {
 		return nil, err
 	}
-	if scope := e.in.Scope(e.cmd, ""); scope != "" {
+	if scope := e.in.DescribeScope(e.cmd, ""); scope != "" {
 		e.cmd.PrintErrln(scope)
 	}
 	return explainFromLog(e.cmd, e.in, subjects, e.group)

@@ -22,15 +22,15 @@ func TestExplain(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	log := "listening on 127.0.0.1:19092\n" + clitest.Trouble(t) + `{"level":"info"}` + "\n"
-	if r := clitest.Reading(log, "explain", "orders.v1/4/1048", "--group", "orders"); r.Status != 0 ||
+	log := "listening on 127.0.0.1:19092\n" + clitest.TroubleLog(t) + `{"level":"info"}` + "\n"
+	if r := clitest.RunWithStdin(log, "explain", "orders.v1/4/1048", "--group", "orders"); r.Status != 0 ||
 		r.Out != string(want) || r.Err != "" {
 		t.Errorf("status %d: %s\n%s\nwant\n%s", r.Status, r.Err, r.Out, want)
 	}
 }
 
 func TestExplainJSON(t *testing.T) {
-	r := clitest.Reading(clitest.Trouble(t), "explain", "orders.v1/4/1048", "-o", "json")
+	r := clitest.RunWithStdin(clitest.TroubleLog(t), "explain", "orders.v1/4/1048", "-o", "json")
 	states := map[string]string{}
 	for line := range strings.Lines(r.Out) {
 		var s struct {
@@ -60,7 +60,7 @@ func TestExplainJSON(t *testing.T) {
 
 // The log can consist of several files with different compression, and one may be incomplete.
 func TestExplainFiles(t *testing.T) {
-	log := clitest.Trouble(t)
+	log := clitest.TroubleLog(t)
 	half := strings.Index(log[len(log)/2:], "\n") + len(log)/2 + 1
 	var old, new bytes.Buffer
 	g := gzip.NewWriter(&old)
@@ -100,7 +100,7 @@ func TestExplainFiles(t *testing.T) {
 		for name := range strings.FieldsSeq(files) {
 			args = append(args, filepath.Join(dir, name))
 		}
-		r := clitest.Reading("", args...)
+		r := clitest.RunWithStdin("", args...)
 		if r.Status != want.status || !strings.Contains(r.Out, want.out) || !strings.Contains(r.Err, want.err) ||
 			want.err == "" && r.Err != "" {
 			t.Errorf("%s: got %+v, want %+v", files, r, want)
@@ -109,7 +109,7 @@ func TestExplainFiles(t *testing.T) {
 }
 
 func TestExplainRunningProxy(t *testing.T) {
-	log := clitest.Trouble(t)
+	log := clitest.TroubleLog(t)
 	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.String() != "/events" {
 			http.Error(w, "nothing\x1b[2J here", http.StatusForbidden)
@@ -120,13 +120,13 @@ func TestExplainRunningProxy(t *testing.T) {
 	defer proxy.Close()
 
 	address := strings.TrimPrefix(proxy.URL, "http://")
-	if r := clitest.Reading("", "explain", "orders.v1/4/1048", "--admin", address); r.Status != 0 ||
+	if r := clitest.RunWithStdin("", "explain", "orders.v1/4/1048", "--admin", address); r.Status != 0 ||
 		!strings.Contains(r.Out, "Delivered 3 times") {
 		t.Errorf("running proxy: got %+v, want 3 deliveries", r)
 	}
 
 	proxy.Close()
-	if r := clitest.Reading("", "explain", "orders.v1/4/1048", "--admin", address); r.Status != 1 ||
+	if r := clitest.RunWithStdin("", "explain", "orders.v1/4/1048", "--admin", address); r.Status != 1 ||
 		!strings.Contains(r.Err, "no ackproxy responds at "+address) {
 		t.Errorf("stopped proxy: got %+v, want status 1 and its address", r)
 	}
@@ -138,13 +138,13 @@ func TestNothingToExplain(t *testing.T) {
 		"orders.v1/4/9":                   "nothing is known about orders.v1/4/9: the log covers 2026-01-15 09:21:00 to 2026-01-15 09:21:40. The log of proxy orders-7d9f was read. Other proxies may know more.",
 		"orders.v1/4/1048 --group others": "in group others; groups that had it: orders, billing",
 	} {
-		if r := clitest.Reading(clitest.Trouble(t), append([]string{"explain"},
+		if r := clitest.RunWithStdin(clitest.TroubleLog(t), append([]string{"explain"},
 			strings.Fields(args)...)...); r.Status != 1 || r.Out != "" || !strings.Contains(r.Err, want) {
 			t.Errorf("%s: got %+v, want status 1 and %q", args, r, want)
 		}
 	}
 
-	if r := clitest.Reading("no log\n", "explain", "orders/3/1"); r.Status != 1 ||
+	if r := clitest.RunWithStdin("no log\n", "explain", "orders/3/1"); r.Status != 1 ||
 		!strings.Contains(r.Err, "has no audit log") {
 		t.Errorf("got %+v, want status 1 for input without an audit log", r)
 	}
@@ -152,7 +152,7 @@ func TestNothingToExplain(t *testing.T) {
 
 // The demo has no configuration file, so the command for its dead letters names a broker.
 func TestExplainDemo(t *testing.T) {
-	r := clitest.Reading(strings.ReplaceAll(clitest.Trouble(t), `"instance":"orders-7d9f"`, `"instance":"demo"`),
+	r := clitest.RunWithStdin(strings.ReplaceAll(clitest.TroubleLog(t), `"instance":"orders-7d9f"`, `"instance":"demo"`),
 		"explain", "orders.v1/4/1048", "--group", "orders")
 	if r.Status != 0 || !strings.Contains(r.Out, "ackproxy dlq inspect --bootstrap k:9092 --letters") {
 		t.Errorf("got %+v, want a dlq command with --bootstrap", r)
@@ -161,12 +161,12 @@ func TestExplainDemo(t *testing.T) {
 
 // Text from clients can neither end a line nor control the terminal.
 func TestExplainQuotes(t *testing.T) {
-	r := clitest.Reading(strings.ReplaceAll(clitest.Trouble(t), "orders-1", `x\u001b[2J\ny`), "explain",
+	r := clitest.RunWithStdin(strings.ReplaceAll(clitest.TroubleLog(t), "orders-1", `x\u001b[2J\ny`), "explain",
 		"orders.v1/4/1048")
 	if r.Status != 0 || strings.Contains(r.Out, "\x1b") || !strings.Contains(r.Out, `"x\x1b[2J\ny"`) {
 		t.Errorf("got %q, want the client id escaped", r.Out)
 	}
-	r = clitest.Reading(strings.ReplaceAll(clitest.Trouble(t), `"group":"orders"`, `"group":"a'; reboot; '"`),
+	r = clitest.RunWithStdin(strings.ReplaceAll(clitest.TroubleLog(t), `"group":"orders"`, `"group":"a'; reboot; '"`),
 		"explain", "orders.v1/4/1048")
 	if !strings.Contains(r.Out, `--filter 'id=a'\''; reboot; '\''/`) { // users will paste this into a shell
 		t.Errorf("got %q, want the group quoted for a shell", r.Out)
@@ -181,11 +181,11 @@ func TestProxyThatKnowsNothing(t *testing.T) {
 	}))
 	defer proxy.Close()
 
-	if r := clitest.Reading("", "explain", "orders/0/3", "--admin", proxy.URL+"/"); r.Status != 1 ||
+	if r := clitest.RunWithStdin("", "explain", "orders/0/3", "--admin", proxy.URL+"/"); r.Status != 1 ||
 		!strings.Contains(r.Err, hint) {
 		t.Errorf("from a proxy: got %+v, want status 1 and %q", r, hint)
 	}
-	if r := clitest.Reading(clitest.Trouble(t), "explain", "orders/0/3"); r.Status != 1 ||
+	if r := clitest.RunWithStdin(clitest.TroubleLog(t), "explain", "orders/0/3"); r.Status != 1 ||
 		strings.Contains(r.Err, hint) {
 		t.Errorf("from a pipe: got %+v, want status 1 without %q", r, hint)
 	}

@@ -217,7 +217,7 @@ func TestSaysWhatIsKnown(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			a, b := logtest.Sidecar("a"), logtest.Sidecar("b")
 			c.write(a, b)
-			r := clitest.Reading(strings.Join(slices.Concat(b.Written(), a.Written(), b.Written()), ""), "explain",
+			r := clitest.RunWithStdin(strings.Join(slices.Concat(b.Written(), a.Written(), b.Written()), ""), "explain",
 				"orders-0@0", "--group", "g")
 			if !strings.HasPrefix(r.Out, "orders/0/0 in group g: "+c.headline+"\n") ||
 				!strings.Contains(r.Out, c.with) || c.without != "" && strings.Contains(r.Out, c.without) {
@@ -230,7 +230,7 @@ func TestSaysWhatIsKnown(t *testing.T) {
 func TestAssumptionsInJSON(t *testing.T) {
 	a := logtest.Sidecar("a")
 	releases(a, 5)
-	r := clitest.Reading(strings.Join(a.Written(), "")+`{"v":2,"type":"share.ack"}`, "explain",
+	r := clitest.RunWithStdin(strings.Join(a.Written(), "")+`{"v":2,"type":"share.ack"}`, "explain",
 		"orders/0/0", "-o", "json")
 	if !strings.Contains(r.Out, `"state":"archived"`) || !strings.HasSuffix(r.Out,
 		`"lacks":[],"proxies":["a"],"assumed_limit":5}`+"\n") || !strings.Contains(r.Err, "newer") {
@@ -251,7 +251,7 @@ func TestLinesThatASinkLostAtTheEnd(t *testing.T) {
 		`"reason":"sink_error","sink":"stdout","first_seq":%[2]d,"last_seq":%[2]d,"lost":{"share.ack":1},"from":%[1]q,"to":%[1]q},"recovered_from":%[3]q}`,
 		last.At().Format(time.RFC3339Nano), last.Stream.Seq, last.Stream.ID)
 	for kept, lacks := range map[int]bool{len(a.Written()) - 1: true, len(a.Written()): false} {
-		r := clitest.Reading(strings.Join(a.Written()[:kept], "")+gap+"\n", "explain", "orders/0/0")
+		r := clitest.RunWithStdin(strings.Join(a.Written()[:kept], "")+gap+"\n", "explain", "orders/0/0")
 		if strings.Contains(r.Out, `1 event, which the sink "stdout" did not take`) != lacks {
 			t.Errorf("with %d events: got %+v, want the sink's loss named: %t", kept, r, lacks)
 		}
@@ -263,7 +263,7 @@ func TestNothingKnownNamesGaps(t *testing.T) {
 	releases(a, 1)
 	a.Control(2, `"kind":"missed","outcomes":3`)
 	a.Crash(3)
-	r := clitest.Reading(strings.Join(a.Written(), ""), "explain", "orders/1/7")
+	r := clitest.RunWithStdin(strings.Join(a.Written(), ""), "explain", "orders/1/7")
 	if !strings.Contains(r.Err, "but lacks the last events before ackproxy was killed") ||
 		!strings.Contains(r.Err, "of 2 gaps") {
 		t.Errorf("got %q, want the kill named as one of 2 gaps", r.Err)

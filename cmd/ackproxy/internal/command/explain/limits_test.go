@@ -51,12 +51,12 @@ func TestExplainBeginsWithAPause(t *testing.T) {
 			c.later(limit)
 		}
 
-		r := clitest.Reading(m.String(), "explain", c.record, "-")
+		r := clitest.RunWithStdin(m.String(), "explain", c.record, "-")
 		if !strings.HasPrefix(r.Out, c.first) || !strings.Contains(r.Out, c.state) {
 			t.Errorf("%s: want %q first, and %q, in\n%s%s", name, c.first, c.state, r.Out, r.Err)
 		}
 
-		r = clitest.Reading(m.String(), "explain", c.record, "-", "-o", "json")
+		r = clitest.RunWithStdin(m.String(), "explain", c.record, "-", "-o", "json")
 		if want := strings.HasPrefix(c.first, "Rule"); strings.Contains(r.Out, `"limits":[{"group":"g"`) != want {
 			t.Errorf("%s: want limits in the JSON: %v; got %s", name, want, r.Out)
 		}
@@ -84,7 +84,7 @@ func TestPauseIsFoundThroughTheIndex(t *testing.T) {
 	}
 
 	for _, record := range []string{"orders/0/0", "orders/0/300"} {
-		r := clitest.Reading("", "explain", record, "--from", "kafka://"+broker+"/audit")
+		r := clitest.RunWithStdin("", "explain", record, "--from", "kafka://"+broker+"/audit")
 		if !strings.HasPrefix(r.Out, pauseInForce) || strings.Contains(r.Err, "no usable index") {
 			t.Errorf("%s: want %q first, by the index:\n%s%s", record, pauseInForce, r.Out, r.Err)
 		}

@@ -30,7 +30,7 @@ func TestLongStories(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			lines := write(n)
 			log := strings.Join(lines, "")
-			text := clitest.Reading(log, "explain", "orders/0/0").Out
+			text := clitest.RunWithStdin(log, "explain", "orders/0/0").Out
 			if rows := strings.Count(text, "\n"); rows > 70 {
 				t.Errorf("rows: got %d, want at most 70", rows)
 			}
@@ -46,7 +46,7 @@ func TestLongStories(t *testing.T) {
 			}
 
 			var answer struct{ Events, Lacks []json.RawMessage }
-			err := json.Unmarshal([]byte(clitest.Reading(log, "explain", "orders/0/0", "-o", "json").Out), &answer)
+			err := json.Unmarshal([]byte(clitest.RunWithStdin(log, "explain", "orders/0/0", "-o", "json").Out), &answer)
 			if err != nil || len(answer.Events) != len(lines) || len(answer.Lacks) > 25 {
 				t.Errorf("got %d of %d events, %d gaps and error %v; want all events and at most 25 gaps",
 					len(answer.Events), len(lines), len(answer.Lacks), err)
@@ -62,7 +62,7 @@ func BenchmarkLongStory(b *testing.B) {
 			b.Run(fmt.Sprint(name, "/", n), func(b *testing.B) {
 				log := strings.Join(write(n), "")
 				for b.Loop() {
-					if r := clitest.Reading(log, "explain", "orders/0/0"); r.Out == "" {
+					if r := clitest.RunWithStdin(log, "explain", "orders/0/0"); r.Out == "" {
 						b.Fatal(r.Err)
 					}
 				}

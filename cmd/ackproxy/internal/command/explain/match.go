@@ -33,14 +33,14 @@ func (s *search) parseConditions(cmd *cobra.Command) (all []condition, err error
 		digits := strings.NewReplacer("0x", "", " ", "", ":", "").Replace(strings.ToLower(s.keyHex.text))
 		key, err := hex.DecodeString(digits)
 		if err != nil {
-			return nil, cli.Misused("--key-hex: write two hex digits for each byte, as in 0000000000001267")
+			return nil, cli.UsageErrorf("--key-hex: write two hex digits for each byte, as in 0000000000001267")
 		}
 		all = append(all, hasKey(key))
 	}
 
 	for _, text := range s.contains {
 		if text == "" {
-			return nil, cli.Misused("--contains: the text is empty")
+			return nil, cli.UsageErrorf("--contains: the text is empty")
 		}
 		all = append(all, containsText(text))
 	}
@@ -48,7 +48,7 @@ func (s *search) parseConditions(cmd *cobra.Command) (all []condition, err error
 	if cmd.Flags().Changed("trace") {
 		id, ok := parseTraceID(s.trace.text)
 		if !ok {
-			return nil, cli.Misused(
+			return nil, cli.UsageErrorf(
 				"--trace: write the 16 or 32 hex digits of a trace id, or a whole traceparent or b3")
 		}
 		all = append(all, hasHeader(id.matchesHeader))
@@ -57,14 +57,14 @@ func (s *search) parseConditions(cmd *cobra.Command) (all []condition, err error
 	for _, header := range s.headers {
 		name, value, ok := strings.Cut(header, "=")
 		if !ok || name == "" {
-			return nil, cli.Misused("--header: write NAME=VALUE")
+			return nil, cli.UsageErrorf("--header: write NAME=VALUE")
 		}
 		all = append(all, hasHeader(func(h kgo.RecordHeader) bool { return h.Key == name && string(h.Value) == value }))
 	}
 
 	for _, flag := range []string{"since", "max"} {
 		if all == nil && cmd.Flags().Changed(flag) {
-			return nil, cli.Misused("--%s needs %s", flag, searchFlags)
+			return nil, cli.UsageErrorf("--%s needs %s", flag, searchFlags)
 		}
 	}
 	return all, nil

@@ -61,7 +61,7 @@ func TestSearchOrdinaryRecords(t *testing.T) {
 		{"--trace " + high + low + "-e457b5a2e4d86bd1-1", "5 6 7 8", ""},
 		{"--trace " + low, "5 6 7 8 9", ""},
 	} {
-		r := clitest.Reading("", strings.Fields("explain orders - --upstream "+broker+" "+one.args)...)
+		r := clitest.RunWithStdin("", strings.Fields("explain orders - --upstream "+broker+" "+one.args)...)
 		var offsets []string
 		for _, match := range found.FindAllStringSubmatch(r.Out, -1) {
 			offsets = append(offsets, match[1])
@@ -73,7 +73,7 @@ func TestSearchOrdinaryRecords(t *testing.T) {
 		}
 	}
 
-	r := clitest.Reading("", "explain", "orders", "-", "--upstream", broker, "--key-hex",
+	r := clitest.RunWithStdin("", "explain", "orders", "-", "--upstream", broker, "--key-hex",
 		"0000000000001267", "-o", "json")
 	if !strings.Contains(r.Out, `"key_hex":"0000000000001267"`) {
 		t.Errorf("got %+v, want the record with the binary key", r)

@@ -68,10 +68,10 @@ func (s *search) addFlags(cmd *cobra.Command) {
 
 func (s *search) checkTopicAndMax(topic string) error {
 	if topic == "" || strings.ContainsAny(topic, "/@") {
-		return cli.Misused("%s: with %s, write only the topic", term.Visible(topic), searchFlags)
+		return cli.UsageErrorf("%s: with %s, write only the topic", term.Visible(topic), searchFlags)
 	}
 	if s.max < 1 || s.max > maxMatches {
-		return cli.Misused("--max: write 1 to %d", maxMatches)
+		return cli.UsageErrorf("--max: write 1 to %d", maxMatches)
 	}
 	return nil
 }

@@ -73,7 +73,7 @@ func TestSearchSourceTopic(t *testing.T) {
 			"orders --trace 12":                        "2 [] 32 hex digits",
 			"orders/0/1 --key a":                       "2 [] only the topic",
 		} {
-			r, offsets := clitest.Reading(log, strings.Fields("explain -o json "+args+" "+where)...), []int{}
+			r, offsets := clitest.RunWithStdin(log, strings.Fields("explain -o json "+args+" "+where)...), []int{}
 			for line := range strings.Lines(r.Out) {
 				var s struct{ Record struct{ Offset int } }
 				json.Unmarshal([]byte(line), &s)

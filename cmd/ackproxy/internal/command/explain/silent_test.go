@@ -68,7 +68,7 @@ func TestOnlyPodsThatCanConcernTheRecord(t *testing.T) {
 	}
 
 	for _, record := range []string{"orders/0/1", "orders/0/2", "orders/0/3", "orders/0/0"} {
-		r := clitest.Reading("", "explain", record, "--from", "kafka://"+broker+"/audit")
+		r := clitest.RunWithStdin("", "explain", record, "--from", "kafka://"+broker+"/audit")
 		all := r.Out + r.Err
 		named := false
 		for line := range strings.Lines(all) {

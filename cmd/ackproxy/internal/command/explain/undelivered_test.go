@@ -57,7 +57,7 @@ func TestUndeliveredByTheLog(t *testing.T) {
 
 		log := strings.Join(slices.Concat(g.Written(), h.Written()), "")
 		for _, input := range []string{"-", clitest.ConfigFile(t, log)} {
-			r := clitest.Reading(log, "explain", "orders/0/3000", input, "-o", "json")
+			r := clitest.RunWithStdin(log, "explain", "orders/0/3000", input, "-o", "json")
 			accepted, other, _ := strings.Cut(r.Out, "\n")
 			got := ""
 			if other != "" {
@@ -79,12 +79,12 @@ func TestUndeliveredByTheLog(t *testing.T) {
 func TestCommandForTheBlockingRecord(t *testing.T) {
 	p := logtest.Sidecar("a").In("it's")
 	blockAt7(p, 2006, 60)
-	r := clitest.Reading("", "explain", "orders/0/3000", clitest.ConfigFile(t, strings.Join(p.Written(), "")))
+	r := clitest.RunWithStdin("", "explain", "orders/0/3000", clitest.ConfigFile(t, strings.Join(p.Written(), "")))
 	commands := clitest.Suggested(t, r.Out)
 	if r.Status != 1 || len(commands) != 1 || !strings.Contains(r.Out, "waits behind a blocked offset") {
 		t.Fatalf("got %+v, want status 1, a blocked offset and one command", r)
 	}
-	if r := clitest.Reading("", commands[0]...); !strings.HasPrefix(r.Out,
+	if r := clitest.RunWithStdin("", commands[0]...); !strings.HasPrefix(r.Out,
 		"orders/0/7 in group it's: a member holds it") {
 		t.Errorf("suggested command: got %+v, want offset 7 held by a member", r)
 	}
@@ -96,7 +96,7 @@ func TestUndeliveredNamesGaps(t *testing.T) {
 	p.Control(1, `"kind":"missed","outcomes":3`)
 	p.Deliver(600, 0, 9, 1).Ack(601, "accept", logtest.Accepted)
 	p.Crash(602)
-	r := clitest.Reading(strings.Join(p.Written(), ""), "explain", "orders/0/10")
+	r := clitest.RunWithStdin(strings.Join(p.Written(), ""), "explain", "orders/0/10")
 	if !strings.Contains(r.Out, "before ackproxy was killed") || strings.Contains(r.Out, "missed") {
 		t.Errorf("got %+v, want the kill named, and nothing missed", r)
 	}
@@ -135,7 +135,7 @@ func TestBrokersTellTheDeliveryLimit(t *testing.T) {
 	log := strings.ReplaceAll(strings.Join(p.Written(), ""), logtest.TopicID("orders"), id)
 	for limit, want := range map[string]string{"2": `"state":"archived"`, "3": `"state":"released"`} {
 		cluster.SetGroupConfigs("g", map[string]string{"share.delivery.count.limit": limit})
-		r := clitest.Reading(log, "explain", "orders/0/0", "-", "--group", "g", "--upstream",
+		r := clitest.RunWithStdin(log, "explain", "orders/0/0", "-", "--group", "g", "--upstream",
 			cluster.ListenAddrs()[0], "-o", "json")
 		if !strings.Contains(r.Out, want) || strings.Contains(r.Out, `"assumed_limit"`) {
 			t.Errorf("limit %s: got %+v, want %s and no assumed limit", limit, r, want)
@@ -164,7 +164,7 @@ func TestDeletedRecordIsNotRedelivered(t *testing.T) {
 
 	log := strings.ReplaceAll(strings.Join(p.Written(), ""), logtest.TopicID("orders"), id)
 	for record, want := range map[string]string{"orders/0/0": `"cause":"deleted"`, "orders/0/1": `"state":"released"`} {
-		r := clitest.Reading(log, "explain", record, "-", "--group", "g", "--upstream",
+		r := clitest.RunWithStdin(log, "explain", record, "-", "--group", "g", "--upstream",
 			cluster.ListenAddrs()[0], "-o", "json")
 		if !strings.Contains(r.Out, want) {
 			t.Errorf("%s: got %+v, want %s", record, r, want)
@@ -192,7 +192,7 @@ func TestGroupsOfOtherTopicsAreSkipped(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	r := clitest.Reading(log, "explain", "orders/0/0", "-", "--upstream", cluster.ListenAddrs()[0])
+	r := clitest.RunWithStdin(log, "explain", "orders/0/0", "-", "--upstream", cluster.ListenAddrs()[0])
 	if asked("shipping") != 1 || asked("other-") != 0 {
 		t.Errorf("asked for %d groups of the topic and %d others, want 1 and 0: %+v",
 			asked("shipping"), asked("other-"), r)

@@ -58,7 +58,7 @@ Exit codes:
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if file == "" {
-				return cli.Misused("-f is missing: name a manifest, or - for standard input")
+				return cli.UsageErrorf("-f is missing: name a manifest, or - for standard input")
 			}
 			var err error
 			if options.Values, err = readValues(cmd, valuesFiles); err != nil {
@@ -96,7 +96,7 @@ func readValues(cmd *cobra.Command, names []string) (*inject.Values, error) {
 		for line := range strings.SplitSeq(err.Error(), "\n") {
 			cmd.PrintErrln(term.Visible(line))
 		}
-		return nil, &cli.Exit{Status: cli.StatusUsage}
+		return nil, &cli.ExitError{Status: cli.StatusUsage}
 	}
 	return values, nil
 }
@@ -129,7 +129,7 @@ func injectFile(cmd *cobra.Command, file string, options inject.Options) error {
 
 	result, err := inject.Manifest(manifest, options)
 	if err != nil {
-		return cli.Misused("%s: %w", file, err)
+		return cli.UsageErrorf("%s: %w", file, err)
 	}
 
 	for _, warning := range result.Warnings {

@@ -81,7 +81,7 @@ func (i *invocation) extractPluginFlags(root *cobra.Command, args []string) erro
 		case targets[name] == nil || isLineCount:
 			i.args = append(i.args, args[:words]...)
 		case value == "" || strings.HasPrefix(value, "-"): // as from a variable that is not set
-			return cli.Misused("%s needs a value", name)
+			return cli.UsageErrorf("%s needs a value", name)
 		default:
 			*targets[name] = value
 			i.pluginFlags = append(i.pluginFlags, name, value)
@@ -138,7 +138,7 @@ func (i *invocation) auditFileArgs() []string {
 func (i *invocation) refuseLocalInput() (err error) {
 	for _, file := range i.auditFileArgs() {
 		if file != "-" {
-			return cli.Misused("%q is a local path, and the command runs in a pod "+
+			return cli.UsageErrorf("%q is a local path, and the command runs in a pod "+
 				"(run ackproxy without kubectl, or write - and pipe the file in)", file)
 		}
 	}
@@ -147,10 +147,10 @@ func (i *invocation) refuseLocalInput() (err error) {
 		switch placeholder, _ := pflag.UnquoteUsage(flag); {
 		case flag.Name == "records": // its file is streamed
 		case placeholder == "FILE" || placeholder == "DIR":
-			err = cli.Misused("--%s names a local path, and the plugin takes its settings from the cluster "+
+			err = cli.UsageErrorf("--%s names a local path, and the plugin takes its settings from the cluster "+
 				"(leave the flag out, or run ackproxy without kubectl; %s)", flag.Name, besideRemedy)
 		case slices.Contains(suggest.ClusterFlags, "--"+flag.Name):
-			err = cli.Misused("--%s: the plugin takes the brokers and the audit topic from the chart "+
+			err = cli.UsageErrorf("--%s: the plugin takes the brokers and the audit topic from the chart "+
 				"(leave the flag out, or run ackproxy without kubectl)", flag.Name)
 		}
 	})

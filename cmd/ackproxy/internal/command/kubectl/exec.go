@@ -79,12 +79,12 @@ func (i *invocation) openInput(s *session) (*os.File, error) {
 		return os.Stdin, nil
 	}
 	if info, err := os.Stat(path); err == nil && info.IsDir() { // it would arrive as an empty list
-		return nil, cli.Misused("--records: %q is a directory (name a file)", path)
+		return nil, cli.UsageErrorf("--records: %q is a directory (name a file)", path)
 	}
 
 	file, err := os.Open(path)
 	if err != nil {
-		return nil, cli.Misused("--records: %w", err)
+		return nil, cli.UsageErrorf("--records: %w", err)
 	}
 
 	s.RecordsFile = path
@@ -170,9 +170,9 @@ func (i *invocation) awaitExit(cmd *exec.Cmd, t execTarget) error {
 	case strings.Contains(lastMessage, "unknown flag: "+strings.TrimSuffix(sessionFlag, "=")):
 		return errOldImage
 	case commandHasExited:
-		return &cli.Exit{Status: cmd.ProcessState.ExitCode()}
+		return &cli.ExitError{Status: cmd.ProcessState.ExitCode()}
 	case cmd.ProcessState != nil && !cmd.ProcessState.Exited(): // by a signal, as when head has read enough
-		return &cli.Exit{Status: statusInterrupted}
+		return &cli.ExitError{Status: statusInterrupted}
 	default:
 		if err := explainKubectlFailure(err, lastMessage,
 			i.describeInChartNamespace("get and list pods, and create pods/exec,")); errors.Is(err, errForbidden) {

@@ -79,7 +79,7 @@ func (i *invocation) withOperatorPod(ctx context.Context, use func(execTarget) e
 	}
 
 	err = use(execTarget{object: "pod/" + name, container: spec.containerNamed("operator")})
-	if exit, ok := errors.AsType[*cli.Exit](err); ok &&
+	if exit, ok := errors.AsType[*cli.ExitError](err); ok &&
 		(exit.Status == statusKilled || exit.Status == statusTerminated) {
 		exit.Err = errors.New(
 			"the command was stopped (check the chart's operator.deadlineSeconds and operator.resources)")

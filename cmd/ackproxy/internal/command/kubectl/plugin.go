@@ -65,9 +65,9 @@ func Run(newRoot func() *cobra.Command, args []string) int {
 		return 0
 	}
 
-	exit, ok := errors.AsType[*cli.Exit](err)
+	exit, ok := errors.AsType[*cli.ExitError](err)
 	if !ok {
-		exit = &cli.Exit{Status: statusNoResult, Err: err}
+		exit = &cli.ExitError{Status: statusNoResult, Err: err}
 	}
 	if exit.Err != nil {
 		fmt.Fprintln(os.Stderr, "ackproxy:", exit.Err)
@@ -78,7 +78,7 @@ func Run(newRoot func() *cobra.Command, args []string) int {
 func (i *invocation) dispatch() error {
 	if i.kubeconfig != "" { // the rules commands also start kubectl
 		if _, err := os.Stat(i.kubeconfig); err != nil { // kubectl ignores a missing file in the variable
-			return cli.Misused("--kubeconfig: %w", err)
+			return cli.UsageErrorf("--kubeconfig: %w", err)
 		}
 		if err := os.Setenv("KUBECONFIG", i.kubeconfig); err != nil {
 			return err
@@ -102,17 +102,17 @@ func (i *invocation) dispatch() error {
 	case i.isInvalid || i.cmd.HasSubCommands(): // ackproxy says what is wrong
 		return i.runLocally()
 	case i.isCommand("dlq refused", "plugins") || i.hasFlag("spool"):
-		return cli.Misused("this needs a sidecar's own disk (%s)", besideRemedy)
+		return cli.UsageErrorf("this needs a sidecar's own disk (%s)", besideRemedy)
 	case i.isHealthProbe():
-		return cli.Misused("this would check the web UI, and no sidecar (to see the sidecars, run: %s)",
+		return cli.UsageErrorf("this would check the web UI, and no sidecar (to see the sidecars, run: %s)",
 			suggest.Command("status"))
 	case i.isCommand("chaos"):
-		return cli.Misused("faults are injected in one sidecar (use kubectl exec POD -c ackproxy -- /ackproxy chaos)")
+		return cli.UsageErrorf("faults are injected in one sidecar (use kubectl exec POD -c ackproxy -- /ackproxy chaos)")
 	case i.isCommand("live"):
-		return cli.Misused("the chart runs the web UI (open it with: %s)",
+		return cli.UsageErrorf("the chart runs the web UI (open it with: %s)",
 			i.suggestKubectlCommand("port-forward", "service/"+liveName, "9464"))
 	case !i.isPluginCommand():
-		return cli.Misused("%s is not a command of the plugin (run it without kubectl)", i.name)
+		return cli.UsageErrorf("%s is not a command of the plugin (run it without kubectl)", i.name)
 	}
 
 	if err := i.refuseLocalInput(); err != nil {
@@ -133,7 +133,7 @@ func (i *invocation) dispatch() error {
 		return err
 	}
 
-	exit := &cli.Exit{Status: statusInterrupted}
+	exit := &cli.ExitError{Status: statusInterrupted}
 	// the signal has also ended kubectl, so the summary is lost
 	if i.isCommand("dlq redrive") && !i.hasFlag("dry-run") {
 		exit.Err = errors.New("interrupted: some records may have been replayed " +
@@ -161,5 +161,5 @@ func (i *invocation) needsOperatorRole() bool {
 }
 
 func (i *invocation) runLocally() error {
-	return &cli.Exit{Status: cli.Execute(i.newRoot(), i.args, os.Stdin, os.Stdout, os.Stderr)}
+	return &cli.ExitError{Status: cli.Execute(i.newRoot(), i.args, os.Stdin, os.Stdout, os.Stderr)}
 }

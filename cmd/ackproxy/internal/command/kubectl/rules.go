@@ -70,7 +70,7 @@ func (i *invocation) findConfigMap(ctx context.Context) (string, error) {
 		choice.setFlag("configmap", configMap)
 		commands = append(commands, suggest.Command(choice.args...))
 	}
-	return "", cli.Misused(
+	return "", cli.UsageErrorf(
 		"several ConfigMaps may apply, so nothing was changed. Run the command for each that you mean:\n  %s",
 		strings.Join(commands, "\n  "))
 }

@@ -15,7 +15,7 @@ func newGroupMatcher(patterns []string) (func(group string) bool, error) {
 		pattern, negated := strings.CutPrefix(strings.TrimSpace(text), "!")
 		switch {
 		case pattern == "":
-			return nil, cli.Misused("--group: a pattern is empty (write a name, 'billing-*' or '!billing-*')")
+			return nil, cli.UsageErrorf("--group: a pattern is empty (write a name, 'billing-*' or '!billing-*')")
 		case negated:
 			excluded = append(excluded, dlq.Pattern(pattern))
 		default:

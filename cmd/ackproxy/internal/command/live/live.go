@@ -70,7 +70,7 @@ Exit codes:
 		StringArray("group", nil, "show only the share groups that match `PATTERN,PATTERN`; may be repeated")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if from.URL == "" && !cli.NamesBrokers(cmd) {
-			return cli.Misused("--from is missing (write --from kafka://HOST:PORT/TOPIC, or --upstream HOST:PORT for the brokers' data alone; " +
+			return cli.UsageErrorf("--from is missing (write --from kafka://HOST:PORT/TOPIC, or --upstream HOST:PORT for the brokers' data alone; " +
 				"a single proxy serves its web UI on its admin port)")
 		}
 
@@ -110,7 +110,7 @@ Exit codes:
 		}
 
 		if c.Admin.Listen == config.AdminNone {
-			return cli.Misused("admin.listen is none, but the web UI needs an address (write --admin %s)",
+			return cli.UsageErrorf("admin.listen is none, but the web UI needs an address (write --admin %s)",
 				cli.DefaultAdmin)
 		}
 
@@ -173,12 +173,12 @@ func newSourceClusterClient(cmd *cobra.Command, from *cli.From, file string) (*k
 	cluster = from.WithBackoff(cluster)
 	options, err := cluster.Options("ackproxy-reader")
 	if err != nil {
-		return nil, cli.Misused("the cluster for the lag: %w", err)
+		return nil, cli.UsageErrorf("the cluster for the lag: %w", err)
 	}
 
 	client, err := kgo.NewClient(options...)
 	if err != nil {
-		return nil, cli.Misused("the cluster for the lag: %w", err)
+		return nil, cli.UsageErrorf("the cluster for the lag: %w", err)
 	}
 	return client, nil
 }

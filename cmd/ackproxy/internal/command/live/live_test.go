@@ -21,7 +21,7 @@ import (
 func TestMain(m *testing.M) { clitest.Main(m, New, run.New) }
 
 func TestLastDeliveryDiesWithItsProxy(t *testing.T) {
-	ctx, cancel := context.WithTimeout(t.Context(), 4*clitest.Patience)
+	ctx, cancel := context.WithTimeout(t.Context(), 4*clitest.Timeout)
 	defer cancel()
 
 	cluster := testkit.Broker(t, kfake.SeedTopics(1, "orders"))
@@ -34,7 +34,7 @@ func TestLastDeliveryDiesWithItsProxy(t *testing.T) {
 	page := fleet.NewPage(topic, func(string) {})
 	go page.Run(ctx)
 	await := func(path, text string) {
-		testkit.Within(t, 4*clitest.Patience, text+" in "+path, func() bool {
+		testkit.Within(t, 4*clitest.Timeout, text+" in "+path, func() bool {
 			w := httptest.NewRecorder()
 			page.Handler(true).ServeHTTP(w, httptest.NewRequest("GET", path, nil))
 			return strings.Contains(w.Body.String(), text)

@@ -86,7 +86,7 @@ Exit codes:
 		}
 
 		if !ok {
-			return &cli.Exit{Status: cli.StatusNo}
+			return &cli.ExitError{Status: cli.StatusNo}
 		}
 		return nil
 	}
@@ -113,13 +113,13 @@ func (f *checkFlags) toPluginPolicy() (config.Policy, error) {
 	for _, file := range f.files {
 		i := len(file) - 65 // length of "=" and the checksum
 		if i < 1 || file[i] != '=' {
-			return p, cli.Misused("--file %s: write PATH=SHA256", file)
+			return p, cli.UsageErrorf("--file %s: write PATH=SHA256", file)
 		}
 		p.Plugin.Files = append(p.Plugin.Files, config.PluginFile{Path: file[:i], SHA256: file[i+1:]})
 	}
 
 	if f.sha256 == "" {
-		return p, cli.Misused("--sha256 is missing: write what sha256sum %s prints", f.path)
+		return p, cli.UsageErrorf("--sha256 is missing: write what sha256sum %s prints", f.path)
 	}
 	return p, nil
 }
@@ -128,27 +128,27 @@ func (f *checkFlags) toPluginPolicy() (config.Policy, error) {
 func (f *checkFlags) buildTrials(cmd *cobra.Command, file string, names []string) ([]trial, error) {
 	switch {
 	case f.traffic.rounds < 1 || f.traffic.rounds > 1_000_000:
-		return nil, cli.Misused("--rounds: write 1 to 1000000")
+		return nil, cli.UsageErrorf("--rounds: write 1 to 1000000")
 	case len(f.traffic.clientID) > math.MaxInt16:
-		return nil, cli.Misused("--client-id: write at most 32767 bytes")
+		return nil, cli.UsageErrorf("--client-id: write at most 32767 bytes")
 	case f.traffic.topic == "" || f.traffic.group == "":
-		return nil, cli.Misused("--topic and --group need a name")
+		return nil, cli.UsageErrorf("--topic and --group need a name")
 	case f.traffic.partition < 0 || f.traffic.partition > maxPartition:
-		return nil, cli.Misused("--partition: write 0 to %d", maxPartition)
+		return nil, cli.UsageErrorf("--partition: write 0 to %d", maxPartition)
 	case f.traffic.offset < 0 || f.traffic.offset > maxOffset:
-		return nil, cli.Misused("--offset: write 0 to %d", int64(maxOffset))
+		return nil, cli.UsageErrorf("--offset: write 0 to %d", int64(maxOffset))
 	case slices.ContainsFunc(f.traffic.headers, func(h string) bool { return !strings.Contains(h, "=") }):
-		return nil, cli.Misused("--header: write NAME=VALUE")
+		return nil, cli.UsageErrorf("--header: write NAME=VALUE")
 	case f.traffic.deliveries < 0:
-		return nil, cli.Misused("--delivery-count: write 0 to 32767")
+		return nil, cli.UsageErrorf("--delivery-count: write 0 to 32767")
 	}
 
 	if f.path != "" {
 		if file != "" || len(names) > 0 || cmd.Flags().Changed(config.Rules) {
-			return nil, cli.Misused("--path and the plugins of a configuration cannot be used together")
+			return nil, cli.UsageErrorf("--path and the plugins of a configuration cannot be used together")
 		}
 		if f.settings != "" && !json.Valid([]byte(f.settings)) {
-			return nil, cli.Misused("--settings is not JSON")
+			return nil, cli.UsageErrorf("--settings is not JSON")
 		}
 		p, err := f.toPluginPolicy()
 		return []trial{{policy: p, traffic: &f.traffic}}, err
@@ -156,7 +156,7 @@ func (f *checkFlags) buildTrials(cmd *cobra.Command, file string, names []string
 
 	for _, flag := range []string{"sha256", "arg", "file", "env", "socket-dir", "settings", "timeout"} {
 		if cmd.Flags().Changed(flag) {
-			return nil, cli.Misused("--%s works only with --path", flag)
+			return nil, cli.UsageErrorf("--%s works only with --path", flag)
 		}
 	}
 
@@ -186,18 +186,18 @@ func (f *checkFlags) buildTrials(cmd *cobra.Command, file string, names []string
 				instance:      c.Audit.Instance,
 			})
 		} else if len(names) > 0 {
-			return nil, cli.Misused("%s is a built-in policy, not a plugin", p.Name)
+			return nil, cli.UsageErrorf("%s is a built-in policy, not a plugin", p.Name)
 		}
 	}
 
 	for _, name := range names {
 		if !slices.Contains(found, name) {
-			return nil, cli.Misused("there is no policy %s; the plugins are %s", name, joinOrNone(plugins))
+			return nil, cli.UsageErrorf("there is no policy %s; the plugins are %s", name, joinOrNone(plugins))
 		}
 	}
 
 	if len(trials) == 0 {
-		return nil, cli.Misused("no plugin is configured: use -c FILE, --rules FILE or --path PROGRAM")
+		return nil, cli.UsageErrorf("no plugin is configured: use -c FILE, --rules FILE or --path PROGRAM")
 	}
 	return trials, nil
 }

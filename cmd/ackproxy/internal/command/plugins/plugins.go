@@ -72,7 +72,7 @@ Exit codes:
 			return err
 		}
 		if !ok {
-			return &cli.Exit{Status: cli.StatusNo}
+			return &cli.ExitError{Status: cli.StatusNo}
 		}
 		return nil
 	}
@@ -91,7 +91,7 @@ func loadPolicies(cmd *cobra.Command, file string, skipPluginFiles bool) (config
 	cli.PrintSyntaxWarnings(cmd, report.Warnings)
 	refused := false
 	for _, p := range report.Problems {
-		if skipPluginFiles && cli.OfPlugin.MatchString(p.Key) {
+		if skipPluginFiles && cli.PluginFileKeys.MatchString(p.Key) {
 			continue
 		}
 		refused = true
@@ -99,7 +99,7 @@ func loadPolicies(cmd *cobra.Command, file string, skipPluginFiles bool) (config
 	}
 
 	if refused {
-		return c, &cli.Exit{Status: cli.StatusUsage}
+		return c, &cli.ExitError{Status: cli.StatusUsage}
 	}
 	return c, nil
 }
@@ -122,7 +122,7 @@ func listPolicies(c config.Config) (all []listedPolicy, ok bool) {
 		if p.Builtin != "" {
 			l.Kind = "builtin"
 		} else {
-			spec := c.Spec(p, "")
+			spec := c.PluginSpec(p, "")
 			for _, m := range spec.Check() {
 				l.Problems = append(l.Problems, m.Error())
 			}

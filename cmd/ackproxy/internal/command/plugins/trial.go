@@ -140,7 +140,7 @@ func (t *trial) startProxy(ctx context.Context, dir string, printed io.Writer) (
 		}
 	}
 
-	c := app.Embedded([]string{t.broker.address()}, nil)
+	c := app.EmbeddedConfig([]string{t.broker.address()}, nil)
 	c.Audit.Sinks = nil
 	c.Audit.DeliveryLimit = cmp.Or(t.deliveryLimit, c.Audit.DeliveryLimit)
 	c.State.Dir = dir

@@ -50,13 +50,13 @@ func TestOnlyBrokers(t *testing.T) {
 		})
 	}
 
-	d, kinds := parse(t, clitest.Reading("", "report", "-o", "json", "--upstream", address))
+	d, kinds := parse(t, clitest.RunWithStdin("", "report", "-o", "json", "--upstream", address))
 	if !lagIsNewer.Load() {
 		t.Error("the lag is older than the end of the partition, so new records would seem to be settled")
 	}
 
 	old := write(t, "audit.jsonl", healthy().String())
-	if d, _ := parse(t, clitest.Reading("", "report", "-o", "json", "--upstream", address,
+	if d, _ := parse(t, clitest.RunWithStdin("", "report", "-o", "json", "--upstream", address,
 		old)); !slices.ContainsFunc(d.Topics, func(t findings.Topic) bool { return t.Lag != nil }) {
 		t.Errorf("the brokers were not asked about a log that has long been silent: %+v", d.Topics)
 	}
@@ -64,16 +64,16 @@ func TestOnlyBrokers(t *testing.T) {
 		d.Checks[findings.Accounted] != findings.NotChecked {
 		t.Errorf("got %+v, want no findings, 1 topic, KeepsUp ok and Accounted not checked", d)
 	}
-	if r := clitest.Reading("", "report", "--upstream", address, "--group",
+	if r := clitest.RunWithStdin("", "report", "--upstream", address, "--group",
 		"billing"); !regexp.MustCompile(`arrived( +0)+ +1\b`).MatchString(r.Out) {
 		t.Errorf("got %+v, want 1 arrival in the timeline", r)
 	}
 
-	if r := clitest.Reading("", "report", "--upstream", address, "--group", "biling"); !strings.Contains(r.Out,
+	if r := clitest.RunWithStdin("", "report", "--upstream", address, "--group", "biling"); !strings.Contains(r.Out,
 		"no such share group") {
 		t.Errorf("mistyped group: got %+v, want no such share group", r)
 	}
-	if r := clitest.Reading("", "report", "--upstream", testkit.UnusedAddress(t)); r.Status != cli.StatusNo ||
+	if r := clitest.RunWithStdin("", "report", "--upstream", testkit.UnusedAddress(t)); r.Status != cli.StatusNo ||
 		r.Out != "" {
 		t.Errorf("without brokers: got %+v, want a failure without output", r)
 	}
@@ -83,11 +83,11 @@ func TestUnseenRecordsAreListed(t *testing.T) {
 	l := healthy()
 	l.Member("pod-a").Deliver(600, 1010, 1019, 1).Ack(601, "accept")
 	l.Member("pod-b").Deliver(602, 1020, 1029, 1).Ack(603, "accept")
-	d, kinds := parse(t, clitest.Reading("", "report", "-o", "json", write(t, "audit.jsonl", l.String())))
+	d, kinds := parse(t, clitest.RunWithStdin("", "report", "-o", "json", write(t, "audit.jsonl", l.String())))
 	if kinds != "unseen" {
 		t.Fatalf("findings: got %q, want unseen", kinds)
 	}
-	r := clitest.Reading("", append(strings.Fields(d.Findings[0].Next)[1:], "-o", "json")...)
+	r := clitest.RunWithStdin("", append(strings.Fields(d.Findings[0].Next)[1:], "-o", "json")...)
 	if !strings.Contains(r.Out, `"first":1000,"last":1009,"cause":"not_logged"`) {
 		t.Errorf("got %+v, want offsets 1000 to 1009 as not_logged", r)
 	}
@@ -111,13 +111,13 @@ func TestGroupsOfOtherTeams(t *testing.T) {
 	}
 
 	from := "--from=kafka://" + cluster.ListenAddrs()[0] + "/audit"
-	r := clitest.Reading("", "report", from)
+	r := clitest.RunWithStdin("", "report", from)
 	if asked("stopped") != 1 || asked("other-") != 0 || !strings.Contains(r.Out, "Not checked: 2 share groups") {
 		t.Errorf("asked for %d stopped and %d other groups, want 1 and 0, and a line about the others: %+v",
 			asked("stopped"), asked("other-"), r)
 	}
 
-	clitest.Reading("", "report", from, "-o", "json")
+	clitest.RunWithStdin("", "report", from, "-o", "json")
 	if asked("other-") != 2 {
 		t.Errorf("JSON has asked for %d other groups, want both", asked("other-"))
 	}

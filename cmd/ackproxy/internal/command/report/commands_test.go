@@ -30,7 +30,7 @@ func TestMissingRulesFileIsNamedBeforeTheCommand(t *testing.T) {
 	} {
 		l := outageWithDeadLetters()
 		l.Control("pod-a", 0, control)
-		if out := clitest.Reading(l.String(), "report", "-").Out; !strings.Contains(out,
+		if out := clitest.RunWithStdin(l.String(), "report", "-").Out; !strings.Contains(out,
 			want+"\n  Fix: ackproxy pause billing") {
 			t.Errorf("with %s, want %q just before the command:\n%s", control, want, out)
 		}
@@ -39,10 +39,10 @@ func TestMissingRulesFileIsNamedBeforeTheCommand(t *testing.T) {
 
 func TestNewDeadLettersAreNamedBesideAFinding(t *testing.T) {
 	const want = "ackproxy dlq inspect shows the 500 new dead letters of billing."
-	if out := clitest.Reading(outageWithDeadLetters().String(), "report", "-").Out; !strings.Contains(out, want) {
+	if out := clitest.RunWithStdin(outageWithDeadLetters().String(), "report", "-").Out; !strings.Contains(out, want) {
 		t.Errorf("want %q in:\n%s", want, out)
 	}
-	if out := clitest.Reading(healthy().String(), "report", "-").Out; strings.Contains(out, "dlq inspect") {
+	if out := clitest.RunWithStdin(healthy().String(), "report", "-").Out; strings.Contains(out, "dlq inspect") {
 		t.Errorf("want no dlq inspect without dead letters:\n%s", out)
 	}
 }

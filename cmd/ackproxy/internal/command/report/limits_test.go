@@ -25,7 +25,7 @@ func TestReportBeginsWithAPause(t *testing.T) {
 		{"--all", "--since", "5m"},
 		{"--group", "billing", "--topic", "orders", "--since", "5m"},
 	} {
-		r := clitest.Reading(l.String(), append([]string{"report", "-"}, flags...)...)
+		r := clitest.RunWithStdin(l.String(), append([]string{"report", "-"}, flags...)...)
 		if !strings.HasPrefix(r.Out, first) {
 			t.Errorf("%q: want it to begin with %q:\n%s", flags, first, r.Out)
 		}
@@ -38,11 +38,11 @@ func TestReportBeginsWithAPause(t *testing.T) {
 		}
 	}
 
-	if r := clitest.Reading(l.String(), "report", "-", "--group", "mail"); strings.Contains(r.Out, "database-down") {
+	if r := clitest.RunWithStdin(l.String(), "report", "-", "--group", "mail"); strings.Contains(r.Out, "database-down") {
 		t.Errorf("want nothing about another group's pause:\n%s", r.Out)
 	}
 
-	d, kinds := parse(t, clitest.Reading(l.String(), "report", "-", "-o", "json"))
+	d, kinds := parse(t, clitest.RunWithStdin(l.String(), "report", "-", "-o", "json"))
 	if kinds != "limited lost" || len(d.Limits) != 1 || !d.Limits[0].Pause ||
 		!d.Limits[0].Expires.Equal(logtest.Time(90000)) {
 		t.Errorf("want limited and lost, and a pause that expires; got %q and %+v", kinds, d.Limits)
@@ -53,7 +53,7 @@ func TestNamesInALimitStayText(t *testing.T) {
 	m := logtest.Sidecar("a").In("g\x1b[2J")
 	m.Client = "c\x1b[2J"
 	m.Limited(1, 100, event.ReasonRule, `"rule":"r\u001b[2J","match":"m\u001b[2J","pause":true,"leave":true`)
-	if r := clitest.Reading(m.String(), "report", "-"); strings.Contains(r.Out, "\x1b") ||
+	if r := clitest.RunWithStdin(m.String(), "report", "-"); strings.Contains(r.Out, "\x1b") ||
 		!strings.Contains(r.Out, "[2J") {
 		t.Errorf("want the names with escapes, got %q, %q", r.Out, r.Err)
 	}
@@ -65,7 +65,7 @@ func TestLimitThatIsNoLongerReportedHasNotEnded(t *testing.T) {
 	m.Deliver(1, 0, 9, 1).Ack(2, "accept")
 	m.Limited(60, 120, event.ReasonRule, logtest.PauseByRule)
 	m.Control(600, `"kind":"digest"`)
-	out := clitest.Reading(m.String(), "report", "-").Out
+	out := clitest.RunWithStdin(m.String(), "report", "-").Out
 	if strings.Contains(out, "ended") || !strings.Contains(out, "g      unknown") ||
 		!strings.Contains(out, "last reported 09:02:00") {
 		t.Errorf("want the state unknown and the time of the last line, and nothing that has ended:\n%s", out)

@@ -56,13 +56,13 @@ func firstParagraph(text string) string {
 
 func TestFirstLinesHaveTheLagAndTheOldestRecord(t *testing.T) {
 	address := idleGroup(t, time.Hour, time.Minute, 0)
-	d, _ := parse(t, clitest.Reading("", "report", "-o", "json", "--upstream", address))
+	d, _ := parse(t, clitest.RunWithStdin("", "report", "-o", "json", "--upstream", address))
 	if got := time.Duration(d.Topics[0].OldestWaitingMs) * time.Millisecond; got < 59*time.Minute ||
 		got > time.Hour+testkit.Patience {
 		t.Errorf("the oldest record has waited %v, want an hour", got)
 	}
 	const want = "Lag: 3; the oldest record has waited at least "
-	if got := firstParagraph(clitest.Reading("", "report", "--upstream", address).Out); !strings.Contains(got, want) {
+	if got := firstParagraph(clitest.RunWithStdin("", "report", "--upstream", address).Out); !strings.Contains(got, want) {
 		t.Errorf("the report begins with %q, want %q in that", got, want)
 	}
 }
@@ -74,7 +74,7 @@ func TestFirstLinesHaveTheNewDeadLetters(t *testing.T) {
 		d.Ack(float64(i)+0.25, "reject", logtest.Accepted, d.Letters())
 	}
 	const want = "New dead letters: 1,000."
-	if got := firstParagraph(clitest.Reading(l.String(), "report").Out); !strings.Contains(got, want) {
+	if got := firstParagraph(clitest.RunWithStdin(l.String(), "report").Out); !strings.Contains(got, want) {
 		t.Errorf("the report begins with %q, want %q in that", got, want)
 	}
 }
@@ -82,7 +82,7 @@ func TestFirstLinesHaveTheNewDeadLetters(t *testing.T) {
 func TestIdleGroupWithoutALogHasNoTimelineOf1970(t *testing.T) {
 	address := idleGroup(t)
 	for _, format := range []string{"text", "json"} {
-		r := clitest.Reading("", "report", "--upstream", address, "--group", "billing", "-o", format)
+		r := clitest.RunWithStdin("", "report", "--upstream", address, "--group", "billing", "-o", format)
 		if r.Status != 0 || strings.Contains(r.Out, "1970-") || strings.Contains(r.Out, "1969-") {
 			t.Errorf("want a report about the present, got %+v", r)
 		}
@@ -100,7 +100,7 @@ func TestRecordsAreNotCountedOnceForEachDelivery(t *testing.T) {
 		}
 	}
 
-	d, kinds := parse(t, clitest.Reading(l.String(), "report", "-o", "json"))
+	d, kinds := parse(t, clitest.RunWithStdin(l.String(), "report", "-o", "json"))
 	if !strings.Contains(kinds, "failing") {
 		t.Fatalf("the findings are %q, want failing among them", kinds)
 	}
@@ -111,7 +111,7 @@ func TestRecordsAreNotCountedOnceForEachDelivery(t *testing.T) {
 		}
 	}
 
-	text := strings.Join(strings.Fields(clitest.Reading(l.String(), "report").Out), " ")
+	text := strings.Join(strings.Fields(clitest.RunWithStdin(l.String(), "report").Out), " ")
 	if wrong := fmt.Sprint(records*logtest.Limit, " records"); strings.Contains(text, wrong) {
 		t.Errorf("the report has %q, want them called deliveries: %s", wrong, text)
 	}
@@ -124,7 +124,7 @@ func TestKilledProxyCountsOnlyForItsOwnGroups(t *testing.T) {
 	other.Crash(200)
 
 	for _, args := range [][]string{nil, {"--group", "billing"}, {"--group", "shipping"}} {
-		d, _ := parse(t, clitest.Reading(l.String(), append([]string{"report", "-o", "json"}, args...)...))
+		d, _ := parse(t, clitest.RunWithStdin(l.String(), append([]string{"report", "-o", "json"}, args...)...))
 		var got []string
 		for _, f := range d.Findings {
 			got = append(got, string(f.Kind)+" "+f.Group)
@@ -152,7 +152,7 @@ func TestUnansweredFetchOfAnotherTopic(t *testing.T) {
 	m.Deliver(4, 0, 0, 1).Ack(5, "accept", logtest.NoAnswer)
 	log := strings.ReplaceAll(l.String(), `"carrier":"share_acknowledge"`, `"carrier":"share_fetch"`)
 	for _, args := range [][]string{nil, {"--topic", "orders"}} {
-		d, _ := parse(t, clitest.Reading(log, append([]string{"report", "-o", "json"}, args...)...))
+		d, _ := parse(t, clitest.RunWithStdin(log, append([]string{"report", "-o", "json"}, args...)...))
 		if got := d.Topics[0].Balance; got.Unknown != 1 {
 			t.Errorf("with %q, the balance of orders is %+v, want an unknown record", args, got)
 		}
@@ -163,7 +163,7 @@ func TestLetterFromBeforeTheLogIsNotAccountedFor(t *testing.T) {
 	l := healthy()
 	l.Control("pod-a", 300,
 		`"kind":"status","status":{"letters":[{"policy":"dlq","waiting":3,"oldest":`+l.Stamp(-900)+`}]}`)
-	d, _ := parse(t, clitest.Reading(l.String(), "report", "-o", "json"))
+	d, _ := parse(t, clitest.RunWithStdin(l.String(), "report", "-o", "json"))
 	if got := d.Checks[findings.Accounted]; got != findings.NotChecked {
 		t.Errorf("accounted is %s, want %s", got, findings.NotChecked)
 	}

@@ -126,7 +126,7 @@ func (o *options) commandForSameLog(cmd *cobra.Command, args, arguments []string
 
 	args = append(args, arguments...)
 	command := suggest.Command(args...)
-	if !o.inTopic && !o.onlyBrokers && o.in.Stdin(cmd) {
+	if !o.inTopic && !o.onlyBrokers && o.in.UsesStdin(cmd) {
 		command += sameInputRemark
 	}
 	return command

@@ -70,7 +70,7 @@ func (o *options) newAnalysis(now time.Time) (*analysis, error) {
 		}
 	}
 	if !a.until.IsZero() && !a.since.Before(a.until) {
-		return nil, cli.Misused("--since %s is not before --until %s", &o.since, &o.until)
+		return nil, cli.UsageErrorf("--since %s is not before --until %s", &o.since, &o.until)
 	}
 
 	options.Since = a.since
@@ -180,14 +180,14 @@ func (a *analysis) addGapForDamagedLines() {
 
 // readsFromAdminPort reports whether the log comes from the admin port.
 func (o *options) readsFromAdminPort(cmd *cobra.Command) bool {
-	return !o.inTopic && len(o.in.Files) == 0 && !o.in.Stdin(cmd)
+	return !o.inTopic && len(o.in.Files) == 0 && !o.in.UsesStdin(cmd)
 }
 
 func (o *options) analyzeLog(cmd *cobra.Command) (*analysis, error) {
 	if o.inTopic {
 		return o.analyzeAuditTopic(cmd)
 	}
-	if err := o.in.AskProxy(cmd); err != nil {
+	if err := o.in.QueryProxy(cmd); err != nil {
 		return nil, err
 	}
 
@@ -285,7 +285,7 @@ func (o *options) findLogEndTime(
 	defer src.Close()
 
 	var spool *tempLogCopy
-	if o.in.Stdin(cmd) || slices.ContainsFunc(o.in.Files, isStdinOrPipe) {
+	if o.in.UsesStdin(cmd) || slices.ContainsFunc(o.in.Files, isStdinOrPipe) {
 		if spool, err = newTempLogCopy(); err != nil {
 			return nil, end, cli.Failed(err)
 		}
@@ -391,7 +391,7 @@ func (o *options) analyzeAuditTopic(cmd *cobra.Command) (*analysis, error) {
 		a.external.Silent = map[string]time.Time{}
 	}
 	if others := a.recordUnresponsiveProxies(&read); others != nil {
-		cli.Warn(cmd)("silent, and not known to serve this group: " + term.Few(others, 5) +
+		cli.Warn(cmd)("silent, and not known to serve this group: " + term.JoinFirst(others, 5) +
 			". The checks do not cover anything that the group has done there since")
 	}
 	return a, nil

@@ -36,7 +36,7 @@ func TestReplayEndsTheFinding(t *testing.T) {
 	log := strings.ReplaceAll(l.String(), logtest.TopicID("orders"), codec.UUID(topics["orders"].ID).String())
 	report := func(want string, args ...string) string {
 		t.Helper()
-		r := clitest.Reading(log, append([]string{"report", "--bootstrap-server", brokers}, args...)...)
+		r := clitest.RunWithStdin(log, append([]string{"report", "--bootstrap-server", brokers}, args...)...)
 		if !strings.Contains(r.Out, want) {
 			t.Fatalf("got %+v, want %q", r, want)
 		}
@@ -66,7 +66,7 @@ func TestListOfAMistypedTopicWarns(t *testing.T) {
 	member.Deliver(1, 0, 0, 1).Ack(2, "reject")
 	member.Limited(3, 100, event.ReasonRule, logtest.PauseByRule)
 
-	r := clitest.Reading(l.String(), "report", "--records", "lost", "--group", "billing", "--topic",
+	r := clitest.RunWithStdin(l.String(), "report", "--records", "lost", "--group", "billing", "--topic",
 		"order", "-o", "json")
 	if !strings.Contains(r.Err, "the log has no deliveries") {
 		t.Errorf("got %+v, want a warning that the log has no such deliveries", r)

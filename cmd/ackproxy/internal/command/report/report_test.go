@@ -93,11 +93,11 @@ group    proxy  client  delivered  accepted  released  rejected  refused  expire
 billing  pod-a  worker        500       500         0         0        0        0  250 ms  250 ms
 billing  pod-b  worker        500       500         0         0        0        0  250 ms  250 ms
 `
-	if r := clitest.Reading(healthy().String(), "report"); r != (clitest.Result{Out: want}) {
+	if r := clitest.RunWithStdin(healthy().String(), "report"); r != (clitest.Result{Out: want}) {
 		t.Errorf("report: got status %d\n%s%s\nwant\n%s", r.Status, r.Out, r.Err, want)
 	}
 
-	if r := clitest.Reading(healthy().String(), "report", "-o", "json"); !strings.Contains(r.Out, `"findings":[]`) ||
+	if r := clitest.RunWithStdin(healthy().String(), "report", "-o", "json"); !strings.Contains(r.Out, `"findings":[]`) ||
 		strings.Count(r.Out, "\n") != 1 {
 		t.Errorf("got %+v, want one line with empty findings", r)
 	}
@@ -105,12 +105,12 @@ billing  pod-b  worker        500       500         0         0        0        
 
 func TestNextCommandListsTheRecords(t *testing.T) {
 	file := write(t, "audit.jsonl", troubled().String())
-	d, kinds := parse(t, clitest.Reading("", "report", "-o", "json", file))
+	d, kinds := parse(t, clitest.RunWithStdin("", "report", "-o", "json", file))
 	if kinds != "lost repeated" {
 		t.Fatalf("findings: got %q, want lost and repeated", kinds)
 	}
 
-	r := clitest.Reading("", append(strings.Fields(d.Findings[1].Next)[1:], "-o", "json")...)
+	r := clitest.RunWithStdin("", append(strings.Fields(d.Findings[1].Next)[1:], "-o", "json")...)
 	const want = `{"group":"billing","topic":"orders","partition":1,"first":1000,"last":1004,"cause":"connection_closed","principal":"User:billing",` +
 		`"proxy":"pod-a","client_id":"worker","member_id":"member-of-pod-a","delivery":1,"time":"2026-01-15T09:00:21Z","dead_letter":false,` +
 		`"kind":"repeated","topic_id":"ordersAAAAAAAAAAAAAAAA","uncertain":true,` +
@@ -118,7 +118,7 @@ func TestNextCommandListsTheRecords(t *testing.T) {
 	if r != (clitest.Result{Out: want}) {
 		t.Errorf("list: got %+v, want %s", r, want)
 	}
-	if r := clitest.Reading("", "report", "--records", "rejected", file); !strings.Contains(r.Out, " 1005 ") ||
+	if r := clitest.RunWithStdin("", "report", "--records", "rejected", file); !strings.Contains(r.Out, " 1005 ") ||
 		!strings.HasSuffix(r.Out, "1 record in 1 range.\n") {
 		t.Errorf("rejected records: got %+v, want only offset 1005", r)
 	}
@@ -140,7 +140,7 @@ func TestAgesCountFromTheEndOfTheLog(t *testing.T) {
 	} {
 		for _, input := range []string{file, "-"} {
 			if _, got := parse(t,
-				clitest.Reading(log, append(strings.Fields("report -o json "+flags), input)...)); got != want {
+				clitest.RunWithStdin(log, append(strings.Fields("report -o json "+flags), input)...)); got != want {
 				t.Errorf("%s %s: got findings %q, want %q", flags, input, got, want)
 			}
 		}
@@ -158,7 +158,7 @@ func TestNothingToReportOnIsNotCalm(t *testing.T) {
 		"--topic order":      `no deliveries from the topic "order". It has orders.`,
 		"--since 2026-02-01": "It covers 2026-01-15 09:00:00 to 09:09:54 UTC.",
 	} {
-		r := clitest.Reading(healthy().String(), strings.Fields("report "+flags)...)
+		r := clitest.RunWithStdin(healthy().String(), strings.Fields("report "+flags)...)
 		if !strings.Contains(strings.ReplaceAll(r.Out, "\n", " "), want) || strings.Contains(r.Out, " ok ") {
 			t.Errorf("%s: got %+v, want %q and no ok", flags, r, want)
 		}
@@ -166,7 +166,7 @@ func TestNothingToReportOnIsNotCalm(t *testing.T) {
 }
 
 func TestPeriodInTheFuture(t *testing.T) {
-	r := clitest.Reading(healthy().String(), "report", "--since", time.Now().Add(time.Hour).Format(time.RFC3339))
+	r := clitest.RunWithStdin(healthy().String(), "report", "--since", time.Now().Add(time.Hour).Format(time.RFC3339))
 	if r.Status != cli.StatusUsage || !strings.Contains(r.Err, "in the future") {
 		t.Errorf("got %+v, want a usage error about the future", r)
 	}
@@ -174,11 +174,11 @@ func TestPeriodInTheFuture(t *testing.T) {
 
 func TestDamagedLine(t *testing.T) {
 	log := strings.Replace(healthy().String(), `"count":1`, `"count":"x"`, 1)
-	if d, kinds := parse(t, clitest.Reading(log, "report", "-o", "json")); kinds != "log_incomplete" ||
+	if d, kinds := parse(t, clitest.RunWithStdin(log, "report", "-o", "json")); kinds != "log_incomplete" ||
 		!strings.Contains(d.Findings[0].Text, "damaged") {
 		t.Errorf("findings: got %+v, want log_incomplete for the damaged line", d.Findings)
 	}
-	if r := clitest.Reading(log, "report", "--records", "lost"); !strings.Contains(r.Err, "may be incomplete") {
+	if r := clitest.RunWithStdin(log, "report", "--records", "lost"); !strings.Contains(r.Err, "may be incomplete") {
 		t.Errorf("got %+v, want a warning that the list may be incomplete", r)
 	}
 }
@@ -194,7 +194,7 @@ func TestStatuses(t *testing.T) {
 		"--from kafka://x:1/t a.jsonl": cli.StatusUsage,
 		"--source no-such-file -":      cli.StatusUsage,
 	} {
-		if r := clitest.Reading("no audit log\n", strings.Fields("report "+args)...); r.Status != want ||
+		if r := clitest.RunWithStdin("no audit log\n", strings.Fields("report "+args)...); r.Status != want ||
 			r.Out != "" || r.Err == "" {
 			t.Errorf("%s: got %+v, want status %d and only an error", args, r, want)
 		}
@@ -212,18 +212,18 @@ func TestNamesStayText(t *testing.T) {
 
 		file := write(t, "my log", l.String())
 		for _, args := range [][]string{{"report", file}, {"report", "--records", "lost", file}} {
-			if r := clitest.Reading("", args...); strings.ContainsAny(r.Out, "\x1b\u202e") ||
+			if r := clitest.RunWithStdin("", args...); strings.ContainsAny(r.Out, "\x1b\u202e") ||
 				strings.Contains(r.Out, "\nLOST \\") {
 				t.Errorf("got %q, want all names escaped", r.Out)
 			}
 		}
 
-		d, _ := parse(t, clitest.Reading("", "report", "-o", "json", file))
+		d, _ := parse(t, clitest.RunWithStdin("", "report", "-o", "json", file))
 		words, err := exec.Command("bash", "-c", `ackproxy() { printf '%s\0' "$@"; }; `+d.Findings[0].Next).Output()
 		if err != nil {
 			t.Fatal(err)
 		}
-		if r := clitest.Reading("", strings.Split(strings.TrimSuffix(string(words), "\x00"),
+		if r := clitest.RunWithStdin("", strings.Split(strings.TrimSuffix(string(words), "\x00"),
 			"\x00")...); !strings.HasSuffix(r.Out, "1 record in 1 range.\n") {
 			t.Errorf("%s: got %+v, want 1 record in 1 range", d.Findings[0].Next, r)
 		}
@@ -238,12 +238,12 @@ func TestLongReportIsCut(t *testing.T) {
 		m.Deliver(0, 0, int64(i), 1).Ack(1, "reject")
 	}
 
-	r := clitest.Reading(l.String(), "report")
+	r := clitest.RunWithStdin(l.String(), "report")
 	if strings.Count(r.Out, "Next:") != maxFindingsPerKind || strings.Count(r.Out, "Also:") != 27 ||
 		!strings.Contains(r.Out, "pod-29") || strings.Contains(r.Out, "billing  pod-0") {
 		t.Errorf("want the findings and the pods cut to the worst, got\n%s", r.Out)
 	}
-	if r := clitest.Reading(l.String(), "report", "--all"); strings.Count(r.Out, "Next:") != 30 ||
+	if r := clitest.RunWithStdin(l.String(), "report", "--all"); strings.Count(r.Out, "Next:") != 30 ||
 		!strings.Contains(r.Out, "pod-0") {
 		t.Errorf("--all: want 30 findings and all pods, got\n%s", r.Out)
 	}
@@ -254,7 +254,7 @@ func TestAdminPort(t *testing.T) {
 		fmt.Fprint(w, troubled().String())
 	}))
 	defer server.Close()
-	d, kinds := parse(t, clitest.Reading("", "report", "-o", "json", "--admin", server.Listener.Addr().String()))
+	d, kinds := parse(t, clitest.RunWithStdin("", "report", "-o", "json", "--admin", server.Listener.Addr().String()))
 	if kinds != "lost repeated" || !strings.HasSuffix(d.Findings[0].Next, "--admin "+server.Listener.Addr().String()) {
 		t.Errorf("findings: got %+v, want lost and repeated, with --admin in the next command", d.Findings)
 	}
@@ -292,14 +292,14 @@ func TestTopic(t *testing.T) {
 		"--since 2026-01-15T09:05:00Z": "lost",
 		"--until 2026-01-15T09:05:00Z": "repeated",
 	} {
-		d, got := parse(t, clitest.Reading("", strings.Fields("report -o json "+from+" "+flags)...))
+		d, got := parse(t, clitest.RunWithStdin("", strings.Fields("report -o json "+from+" "+flags)...))
 		if got != want || strings.HasPrefix(got, "lost") && d.Findings[0].Records != 1 ||
 			len(d.Topics) > 0 && d.Topics[0].Lag != nil {
 			t.Errorf("%s: got %+v, want findings %q and no lag", flags, d, want)
 		}
 	}
 
-	if r := clitest.Reading("", "report", from); !strings.Contains(r.Out, "--since looks further") {
+	if r := clitest.RunWithStdin("", "report", from); !strings.Contains(r.Out, "--since looks further") {
 		t.Errorf("got %+v, want a hint at --since", r)
 	}
 }

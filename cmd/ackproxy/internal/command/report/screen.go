@@ -280,7 +280,7 @@ func (p *printer) printUncheckedTopics(topics []findings.Topic, l layout) {
 			reason = fmt.Sprintf("First of %d reasons: %s", len(reasons), reason)
 		}
 		if len(groups) > 0 {
-			names := term.Few(slices.Sorted(maps.Keys(groups)), 3)
+			names := term.JoinFirst(slices.Sorted(maps.Keys(groups)), 3)
 			p.printWrapped(term.Yellow, "",
 				indent, fmt.Sprintf("Not checked (%s): %s. %s", underscoresToSpaces(q), names, reason))
 		}
@@ -298,7 +298,7 @@ func (p *printer) printLogGaps(gaps []*finding, l layout) {
 				proxies = append(proxies, cmp.Or(other.Proxy, "(no proxy named)"))
 			}
 			more := english.GroupedCount(int64(len(proxies)), "more gap")
-			p.printWrapped(term.Bold, "", indent, fmt.Sprintf("The audit log has %s: %s.", more, term.Few(proxies, 10)))
+			p.printWrapped(term.Bold, "", indent, fmt.Sprintf("The audit log has %s: %s.", more, term.JoinFirst(proxies, 10)))
 			return
 		}
 

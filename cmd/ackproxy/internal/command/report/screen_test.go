@@ -63,7 +63,7 @@ func TestReportFitsOneScreen(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			var d document
-			out := clitest.Reading(sevenIncidents().String(), "report", "-", "-o", "json", "--group="+c.group).Out
+			out := clitest.RunWithStdin(sevenIncidents().String(), "report", "-", "-o", "json", "--group="+c.group).Out
 			if err := json.Unmarshal([]byte(out), &d); err != nil {
 				t.Fatal(err)
 			}
@@ -112,12 +112,12 @@ func TestLoneProxyIsNamedOnlyInJSON(t *testing.T) {
 		}
 	}
 
-	text := clitest.Reading(l.String(), "report", "-").Out
+	text := clitest.RunWithStdin(l.String(), "report", "-").Out
 	if !strings.Contains(text, "outlier: worker-2") || strings.Contains(text, " on gate") {
 		t.Errorf("want the outlier without the name of the only proxy, got\n%s", text)
 	}
 
-	out := clitest.Reading(l.String(), "report", "-", "-o", "json").Out
+	out := clitest.RunWithStdin(l.String(), "report", "-", "-o", "json").Out
 	for _, want := range []string{`"cause":"worker-2 on gate"`, `"label":"worker-2 on gate"`} {
 		if !strings.Contains(out, want) {
 			t.Errorf("the JSON lacks %s, want the same values as with several proxies", want)
@@ -126,13 +126,13 @@ func TestLoneProxyIsNamedOnlyInJSON(t *testing.T) {
 }
 
 func TestGroupAsArgumentGetsAHint(t *testing.T) {
-	if r := clitest.Reading("", "report", "billing"); r.Status == 0 || !strings.Contains(r.Err, "--group NAME") {
+	if r := clitest.RunWithStdin("", "report", "billing"); r.Status == 0 || !strings.Contains(r.Err, "--group NAME") {
 		t.Errorf("got %+v, want a failure that names --group", r)
 	}
 }
 
 func TestUsageErrorGetsNoGroupHint(t *testing.T) {
-	r := clitest.Reading("", "report", "billing", "--since", "2026-01-02T10:00", "--until", "2026-01-01T10:00")
+	r := clitest.RunWithStdin("", "report", "billing", "--since", "2026-01-02T10:00", "--until", "2026-01-01T10:00")
 	if r.Status != 2 || strings.Contains(r.Err, "--group NAME") {
 		t.Errorf("got %+v, want the status 2 without a hint about --group", r)
 	}

@@ -15,7 +15,7 @@ import (
 // timelineIn returns the lines of the first timeline, with single spaces.
 func timelineIn(t *testing.T, log string, args ...string) (lines []string) {
 	clitest.UTC(t)
-	_, text, _ := strings.Cut(clitest.Reading(log, append([]string{"report"}, args...)...).Out, "Timeline of ")
+	_, text, _ := strings.Cut(clitest.RunWithStdin(log, append([]string{"report"}, args...)...).Out, "Timeline of ")
 	text, _, _ = strings.Cut(text, "\n\n")
 	for line := range strings.Lines(text) {
 		lines = append(lines, strings.Join(strings.Fields(line), " "))
@@ -94,7 +94,7 @@ func TestOddPodStandsOutAmongHundreds(t *testing.T) {
 func TestSeriesAddUpToTheCounts(t *testing.T) {
 	l, _ := logtest.Random(1, 200)
 	var d document
-	if err := json.Unmarshal([]byte(clitest.Reading(l.String(), "report", "-o", "json").Out), &d); err != nil {
+	if err := json.Unmarshal([]byte(clitest.RunWithStdin(l.String(), "report", "-o", "json").Out), &d); err != nil {
 		t.Fatal(err)
 	}
 
@@ -135,14 +135,14 @@ func TestInjectedFaultsComeFirst(t *testing.T) {
 	}
 
 	const want = "Faults were injected from 09:10:01 to 09:10:06: the chaos rule slow acted on pod-a, in group billing (2 audit events)."
-	if r := clitest.Reading(l.String(), "report"); !strings.HasPrefix(strings.ReplaceAll(r.Out, "\n", " "), want) {
+	if r := clitest.RunWithStdin(l.String(), "report"); !strings.HasPrefix(strings.ReplaceAll(r.Out, "\n", " "), want) {
 		t.Errorf("report: got %q, want the prefix %q", r.Out, want)
 	}
-	if d, _ := parse(t, clitest.Reading(l.String(), "report", "-o", "json")); len(d.Injected) != 1 ||
+	if d, _ := parse(t, clitest.RunWithStdin(l.String(), "report", "-o", "json")); len(d.Injected) != 1 ||
 		d.Injected[0].Text != want {
 		t.Errorf("injected faults: got %+v, want only %q", d.Injected, want)
 	}
-	if r := clitest.Reading(l.String(), "report", "--until", "1m"); strings.Contains(r.Out, "injected") {
+	if r := clitest.RunWithStdin(l.String(), "report", "--until", "1m"); strings.Contains(r.Out, "injected") {
 		t.Errorf("want no injected faults in an earlier period, got\n%s", r.Out)
 	}
 }

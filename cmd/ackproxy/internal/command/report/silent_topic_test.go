@@ -101,7 +101,7 @@ func TestProxyFallsSilentBeforeAPastPeriod(t *testing.T) {
 			args := []string{"report", "-o", "json", "--from", topicWithLastHeartbeat(t, c.last, c.at),
 				"--since", logtest.Time(1200).Format(time.RFC3339), "--until", logtest.Time(1400).Format(time.RFC3339)}
 			for _, selection := range []string{"", "--group billing"} {
-				d, _ := parse(t, clitest.Reading("", append(args, strings.Fields(selection)...)...))
+				d, _ := parse(t, clitest.RunWithStdin("", append(args, strings.Fields(selection)...)...))
 				got := d.Topics[0].Checks
 				if got[findings.Accounted] != c.want || got[findings.Succeeds] != c.want {
 					t.Errorf("with %q: got %v, want %s for accounted and succeeds", selection, got, c.want)
@@ -119,7 +119,7 @@ func TestProxyFallsSilentBeforeAPastPeriod(t *testing.T) {
 
 func TestOnlyProxyOfAGroupIsSilentThroughoutAPastPeriod(t *testing.T) {
 	t.Parallel()
-	r := clitest.Reading("", "report", "--group", "mail", "--from",
+	r := clitest.RunWithStdin("", "report", "--group", "mail", "--from",
 		topicWithLastHeartbeat(t, audittopic.Entry{Groups: []string{"mail"}}, 0),
 		"--since", logtest.Time(1200).Format(time.RFC3339), "--until", logtest.Time(1400).Format(time.RFC3339))
 	if !strings.Contains(r.Out, "pod-a, which has fallen silent") {
@@ -130,7 +130,7 @@ func TestOnlyProxyOfAGroupIsSilentThroughoutAPastPeriod(t *testing.T) {
 // A member of the group may have begun to use it after its last heartbeat.
 func TestSilentProxyOfAnotherGroupIsNamed(t *testing.T) {
 	t.Parallel()
-	r := clitest.Reading("", "report", "--group", "billing", "--from",
+	r := clitest.RunWithStdin("", "report", "--group", "billing", "--from",
 		topicWithLastHeartbeat(t, audittopic.Entry{Groups: []string{"mail"}}, 1300),
 		"--since", logtest.Time(1200).Format(time.RFC3339), "--until", logtest.Time(1400).Format(time.RFC3339))
 	if want := "not known to serve this group: pod-a"; !strings.Contains(r.Err, want) {

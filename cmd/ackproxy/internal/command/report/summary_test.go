@@ -65,7 +65,7 @@ func sevenIncidents() *logtest.Log {
 
 func TestSevenIncidentsFitOnTwoScreens(t *testing.T) {
 	clitest.UTC(t)
-	out := clitest.Reading(sevenIncidents().String(), "report", "-").Out
+	out := clitest.RunWithStdin(sevenIncidents().String(), "report", "-").Out
 	t.Log(out)
 
 	if lines := strings.Count(out, "\n"); lines > 100 || strings.Contains(out, "Timeline") {
@@ -95,7 +95,7 @@ func TestSevenIncidentsFitOnTwoScreens(t *testing.T) {
 	}
 
 	for _, flags := range [][]string{{"--all"}, {"--group", "labels"}} {
-		if out := clitest.Reading(sevenIncidents().String(),
+		if out := clitest.RunWithStdin(sevenIncidents().String(),
 			append([]string{"report", "-"}, flags...)...).Out; !strings.Contains(out, "Timeline of labels") {
 			t.Errorf("%q: want a timeline in\n%s", flags, out)
 		}

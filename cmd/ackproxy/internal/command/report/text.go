@@ -38,7 +38,7 @@ const (
 // printer writes a report for a person.
 type printer struct {
 	w     io.Writer
-	look  term.Look
+	look  term.Theme
 	width int
 	all   bool
 	now   time.Time
@@ -60,7 +60,7 @@ func (p *printer) stripOnlyProxyName(label string) string {
 func (o *options) newPrinter(cmd *cobra.Command, w io.Writer, r *findings.Report) *printer {
 	p := &printer{
 		w:     w,
-		look:  term.LookOf(term.IsTerminal(cmd.OutOrStdout()), os.Getenv),
+		look:  term.DetectTheme(term.IsTerminal(cmd.OutOrStdout()), os.Getenv),
 		width: textWidth,
 		all:   o.all,
 		now:   r.To,

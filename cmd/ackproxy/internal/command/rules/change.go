@@ -21,7 +21,7 @@ func (c *change) applyTo(before *ruleedit.Document) (d *ruleedit.Document, err e
 	d = before
 	for i := range before.Rules {
 		r := &before.Rules[i]
-		_, isPause := ruleedit.PauseOf(r)
+		_, isPause := ruleedit.PauseFromRule(r)
 		isReplaced := slices.ContainsFunc(c.add, func(e *ruleedit.Entry) bool { return e.Name == r.Name })
 		if isReplaced || (!c.removesRule(r.Name) && !(isPause && r.Expired())) {
 			continue

@@ -147,7 +147,7 @@ func (o *options) runEdit(cmd *cobra.Command, r request) error {
 
 // toExitError ends a command with an error that may repeat text from anywhere.
 func toExitError(err error) error {
-	if _, isExit := errors.AsType[*cli.Exit](err); isExit {
+	if _, isExit := errors.AsType[*cli.ExitError](err); isExit {
 		return err
 	}
 	return cli.ReadFailed(err)
@@ -157,20 +157,20 @@ func (o *options) checkFlags(cmd *cobra.Command) error {
 	given := cmd.Flags().Changed
 	for _, name := range []string{"rules", "configmap", "context", "admin"} {
 		if given(name) && cmd.Flags().Lookup(name).Value.String() == "" { // as from a variable that is not set
-			return cli.Misused("--%s is empty", name)
+			return cli.UsageErrorf("--%s is empty", name)
 		}
 	}
 
 	switch {
 	case given("context") && !given("configmap"):
-		return cli.Misused("--context is for --configmap, which is missing")
+		return cli.UsageErrorf("--context is for --configmap, which is missing")
 	case given("config") && !given("from"):
-		return cli.Misused(
+		return cli.UsageErrorf(
 			"-c has the credentials for --from, which is missing (for the rules file, write --rules FILE)")
 	case cli.UsesKafkaFlags(cmd) && !given("from"):
 		return cli.ErrKafkaFlagsNeedFrom
 	case given("timeout") && o.timeout <= 0:
-		return cli.Misused("--timeout: write a duration such as 5m")
+		return cli.UsageErrorf("--timeout: write a duration such as 5m")
 	}
 
 	return nil
@@ -178,7 +178,7 @@ func (o *options) checkFlags(cmd *cobra.Command) error {
 
 // selectStoreAndObserver finds the file, and the proxies unless --from has named them.
 func (e *edit) selectStoreAndObserver(cmd *cobra.Command) error {
-	baseURL, err := cli.OwnAdminURL(e.admin)
+	baseURL, err := cli.LocalAdminURL(e.admin)
 	if err != nil {
 		return err
 	}

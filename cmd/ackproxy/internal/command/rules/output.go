@@ -103,7 +103,7 @@ func (o *output) printChange() {
 }
 
 // joinFirstNames names the first of some proxies or rules.
-func joinFirstNames(names []string) string { return term.Few(names, 5) }
+func joinFirstNames(names []string) string { return term.JoinFirst(names, 5) }
 
 // nearestNameHint continues a sentence about a name that is not among the known ones.
 func nearestNameHint(name string, known []string) string {

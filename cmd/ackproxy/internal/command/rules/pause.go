@@ -42,10 +42,10 @@ requires. A second pause of a group, or of the same pod, replaces the first.
 	f.StringVar(&length, "for", "", "end the pause after this `DURATION`, such as 30m (default: at ackproxy resume)")
 	f.BoolVar(&wait, "wait", false, "also wait until the members hold no records")
 	f.StringVar(&p.Note, "note", "", "`TEXT` that says who has paused and why, for status, report and the audit log")
-	f.BoolVar(&p.NoEase, "no-ease", false, "disable slow start after the pause, for bulk workloads")
+	f.BoolVar(&p.NoSlowStart, "no-ease", false, "disable slow start after the pause, for bulk workloads")
 	f.StringVar(&p.Pod, "pod", "",
 		"remove from the group only the members of the sidecar with this `NAME`, as in ackproxy status")
-	f.BoolVar(&p.AllOut, "all-out", false, "remove all members from the group")
+	f.BoolVar(&p.RemoveAllMembers, "all-out", false, "remove all members from the group")
 	cmd.MarkFlagsMutuallyExclusive("pod", "all-out")
 	o := addFlags(cmd)
 	o.addForceFlag(cmd)
@@ -58,19 +58,19 @@ requires. A second pause of a group, or of the same pod, replaces the first.
 		if cmd.Flags().Changed("for") {
 			d, err := settings.ParseDuration(length)
 			if err != nil || d < minPause {
-				return cli.Misused("--for: write a duration of at least %v, such as 30m or 2h", minPause)
+				return cli.UsageErrorf("--for: write a duration of at least %v, such as 30m or 2h", minPause)
 			}
 			p.Until = time.Now().Add(d).Round(time.Second)
 		}
 
 		entry, err := p.Entry()
 		if err != nil {
-			return cli.Misused("%s", term.Visible(err.Error()))
+			return cli.UsageErrorf("%s", term.Visible(err.Error()))
 		}
 
 		plan := func(d *ruleedit.Document) (change, error) {
 			if old := d.Rule(entry.Name); old != nil {
-				if _, added := ruleedit.PauseOf(old); !added {
+				if _, added := ruleedit.PauseFromRule(old); !added {
 					return change{},
 						fmt.Errorf("its rule %s is not one that this command has added (rename it)", entry.Name)
 				}
@@ -90,10 +90,10 @@ requires. A second pause of a group, or of the same pod, replaces the first.
 
 func checkGroupAndPodNames(cmd *cobra.Command, group, pod string) error {
 	if err := ruleedit.CheckName(group); err != nil {
-		return cli.Misused("the group %q: %w", group, err)
+		return cli.UsageErrorf("the group %q: %w", group, err)
 	}
 	if err := ruleedit.CheckName(pod); err != nil && cmd.Flags().Changed("pod") {
-		return cli.Misused("--pod %q: %w", pod, err)
+		return cli.UsageErrorf("--pod %q: %w", pod, err)
 	}
 	return nil
 }
@@ -104,7 +104,7 @@ func describePause(p *ruleedit.Pause) string {
 	if p.Pod != "" {
 		text = fmt.Sprintf("The members of %s on %s get no records, and leave the group with their next heartbeat",
 			group, term.Visible(p.Pod))
-	} else if p.AllOut {
+	} else if p.RemoveAllMembers {
 		text = fmt.Sprintf("The members of %s get no records, and leave the group with their next heartbeat", group)
 	}
 
@@ -145,7 +145,7 @@ that start later learn that from a second file, which is named like the rules fi
 			if !*noEase {
 				return c, nil
 			}
-			entry, err := (&ruleedit.Pause{Group: args[0], Pod: *pod, NoEase: true}).Entry()
+			entry, err := (&ruleedit.Pause{Group: args[0], Pod: *pod, NoSlowStart: true}).Entry()
 			if err != nil {
 				return c, err
 			}
@@ -160,7 +160,7 @@ that start later learn that from a second file, which is named like the rules fi
 func planResume(d *ruleedit.Document, group, pod string) change {
 	c := change{resumes: &ruleedit.Pause{Group: group, Pod: pod}}
 	for i := range d.Rules {
-		p, added := ruleedit.PauseOf(&d.Rules[i])
+		p, added := ruleedit.PauseFromRule(&d.Rules[i])
 		pausesGroup := added && p.Group == group
 		if pausesGroup && (pod == "" || p.Pod == pod) {
 			c.remove = append(c.remove, &d.Rules[i])

@@ -57,14 +57,14 @@ replace a dry run with its name. With type: fetch, these limit the deliveries to
 		for i, text := range args {
 			e, err := ruleedit.ParseEntry(text)
 			if err != nil {
-				return cli.Misused("rule %d: %s", i+1, term.Visible(err.Error()))
+				return cli.UsageErrorf("rule %d: %s", i+1, term.Visible(err.Error()))
 			}
 			if strings.HasPrefix(e.Name, ruleedit.PausePrefix) {
-				return cli.Misused("rule %d: names that begin with %s are reserved for ackproxy pause (write another)",
+				return cli.UsageErrorf("rule %d: names that begin with %s are reserved for ackproxy pause (write another)",
 					i+1, ruleedit.PausePrefix)
 			}
 			if slices.Contains(names, e.Name) {
-				return cli.Misused("rule %d: an earlier one has the name %s (write another)", i+1, term.Visible(e.Name))
+				return cli.UsageErrorf("rule %d: an earlier one has the name %s (write another)", i+1, term.Visible(e.Name))
 			}
 
 			entries = append(entries, e)

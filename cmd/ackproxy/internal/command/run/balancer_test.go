@@ -21,7 +21,7 @@ func statusAfter(t *testing.T, address, header, request string) int {
 	}
 	defer c.Close()
 
-	c.SetDeadline(time.Now().Add(clitest.Patience))
+	c.SetDeadline(time.Now().Add(clitest.Timeout))
 	fmt.Fprintf(c, "%s%s HTTP/1.1\r\nHost: localhost\r\n\r\n", header, request)
 	answer, err := http.ReadResponse(bufio.NewReader(c), nil)
 	if err != nil {
@@ -59,7 +59,7 @@ func TestProxyHeaderOnTheAdminPort(t *testing.T) {
 	}
 
 	trusting := start("127.0.0.0/8")
-	trusting.Answers("/readyz", http.StatusOK)
+	trusting.AwaitHTTPStatus("/readyz", http.StatusOK)
 	for request, local := range map[string]bool{
 		"GET /readyz":           false,
 		"GET /metrics":          false,

@@ -28,7 +28,7 @@ func TestHangupReportsChanges(t *testing.T) {
 			t.Fatal(err)
 		}
 		p.Signal(syscall.SIGHUP)
-		p.Line("message", "the configuration file "+want)
+		p.AwaitLogLine("message", "the configuration file "+want)
 	}
 
 	after(os.WriteFile(file, []byte("drain: {timeout: 2s}\n"), 0o600), "has changed: a restart applies it")
@@ -47,5 +47,5 @@ func TestStopReportsWaitingLetters(t *testing.T) {
 	}
 	p := clitest.Start(t, "--upstream", clitest.Cluster(t), "--audit", "none", "--state", state)
 	p.Signal(syscall.SIGTERM)
-	p.Line("spool", state+"/dlq-dlq")
+	p.AwaitLogLine("spool", state+"/dlq-dlq")
 }

@@ -20,7 +20,7 @@ func addChaosFlags(cmd *cobra.Command) func() (config.Chaos, error) {
 		"never inject faults for `KIND:NAME`, as in group:payments-*, topic:orders or principal:User:ops; may be repeated")
 	return func() (config.Chaos, error) {
 		if _, err := chaos.ParseProtect(c.Protect); err != nil {
-			return c, cli.Misused("--chaos-protect: %w", err)
+			return c, cli.UsageErrorf("--chaos-protect: %w", err)
 		}
 		return c, nil
 	}

@@ -58,7 +58,7 @@ func TestEvents(t *testing.T) {
 	for _, sink := range []string{"stdout", "none"} {
 		t.Run(sink, func(t *testing.T) {
 			p := clitest.Start(t, "--upstream", clitest.Cluster(t), "--audit", sink)
-			p.Answers("/readyz", http.StatusOK)
+			p.AwaitHTTPStatus("/readyz", http.StatusOK)
 			following, err := http.Get("http://" + p.Admin + "/events?follow=1")
 			if err != nil {
 				t.Fatal(err)
@@ -66,7 +66,7 @@ func TestEvents(t *testing.T) {
 			defer following.Body.Close()
 
 			c := p.Dial()
-			clitest.Ask(t, c, clitest.Golden(t)["share_ack_req_v1_reject_range"].Bytes(t))
+			clitest.RoundTrip(t, c, clitest.Golden(t)["share_ack_req_v1_reject_range"].Bytes(t))
 			lines := bufio.NewScanner(following.Body)
 			for lines.Scan() && !strings.Contains(lines.Text(), `"first":150382,"last":150391,"type":"reject"`) {
 			}

@@ -43,7 +43,7 @@ func TestFlood(t *testing.T) {
 	c := p.Dial()
 	const requests, each = 20, 100_000
 	for i := range requests {
-		clitest.Ask(t, c, madeUp(fmt.Sprintf("invented\x1b[31m-%d", i), each))
+		clitest.RoundTrip(t, c, madeUp(fmt.Sprintf("invented\x1b[31m-%d", i), each))
 	}
 
 	// with start and status

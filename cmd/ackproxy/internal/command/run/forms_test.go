@@ -42,7 +42,7 @@ func inBothForms(t *testing.T, test func(*testing.T, form)) {
 // member's connections.
 func deliver(t *testing.T, address string, deliveries, releases int) (crash func()) {
 	t.Helper()
-	ctx, crash := context.WithTimeout(t.Context(), clitest.Patience)
+	ctx, crash := context.WithTimeout(t.Context(), clitest.Timeout)
 	dial := func(_ context.Context, network, address string) (net.Conn, error) {
 		conn, err := new(net.Dialer).DialContext(ctx, network, address)
 		if err == nil {
@@ -204,7 +204,7 @@ func TestProducerIDIsRefused(t *testing.T) {
 			rejectOne(t, p.Address, 1)
 
 			for line := ""; !strings.Contains(line, permission); {
-				line = fmt.Sprint(p.Line("message", ""))
+				line = fmt.Sprint(p.AwaitLogLine("message", ""))
 			}
 
 			denial.Remove()

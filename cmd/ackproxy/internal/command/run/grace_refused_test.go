@@ -45,10 +45,10 @@ func TestStopSendsRefusedLettersLast(t *testing.T) {
 		auditUp := failProduce(k, "audit", kerr.NotEnoughReplicas)
 		p, raise := withRefusedLetter(t, as, k)
 		p.Signal(syscall.SIGTERM)
-		p.Line("message", "still sending audit events or dead letters")
+		p.AwaitLogLine("message", "still sending audit events or dead letters")
 		raise()
 		auditUp()
-		p.Line("message", "has now taken 1 of the dead letters that it had refused")
+		p.AwaitLogLine("message", "has now taken 1 of the dead letters that it had refused")
 
 		if status := p.Wait(); status != 0 {
 			t.Errorf("exit status: got %d, want 0", status)
@@ -67,6 +67,6 @@ func TestStopGivesUpRefusedLetters(t *testing.T) {
 	inBothForms(t, func(t *testing.T, as form) {
 		p, _ := withRefusedLetter(t, as, testkit.Broker(t, kfake.SeedTopics(1, "dlq.orders")))
 		p.Signal(syscall.SIGTERM)
-		p.Line("message", "dead letters remain in the spool: they are lost with the pod")
+		p.AwaitLogLine("message", "dead letters remain in the spool: they are lost with the pod")
 	})
 }

@@ -43,18 +43,18 @@ func withHungReader(t *testing.T, untilDropped bool) (p *clitest.Instance, outpu
 		output.Close()
 	})
 
-	output.SetReadDeadline(time.Now().Add(10 * clitest.Patience))
+	output.SetReadDeadline(time.Now().Add(10 * clitest.Timeout))
 	awaitText(t, output, "Kafka APIs that this proxy audits")
 
 	dropped := regexp.MustCompile(`(?m)^ackproxy_log_lines_dropped_total [1-9]`)
-	testkit.Within(t, 10*clitest.Patience, "dropped lines", func() bool {
+	testkit.Within(t, 10*clitest.Timeout, "dropped lines", func() bool {
 		for range 500 { // each logs its end on an event loop
 			c, err := net.Dial("tcp", p.Address)
 			if err != nil {
 				t.Fatal(err)
 			}
-			c.SetDeadline(time.Now().Add(clitest.Patience))
-			clitest.Ask(t, c, madeUp("billing", 1))
+			c.SetDeadline(time.Now().Add(clitest.Timeout))
+			clitest.RoundTrip(t, c, madeUp("billing", 1))
 			c.(*net.TCPConn).SetLinger(0)
 			c.Close()
 		}
@@ -86,7 +86,7 @@ func TestHungReaderOfTheLog(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			p, output := withHungReader(t, signals == nil || !testing.Short())
-			p.Answers("/livez", 200)
+			p.AwaitHTTPStatus("/livez", 200)
 
 			if signals == nil {
 				awaitText(t, output, "lines of this log were dropped")
@@ -96,7 +96,7 @@ func TestHungReaderOfTheLog(t *testing.T) {
 			for _, s := range signals {
 				p.Signal(s)
 			}
-			defer time.AfterFunc(2*clitest.Patience, func() { p.Cmd.Process.Kill() }).Stop()
+			defer time.AfterFunc(2*clitest.Timeout, func() { p.Cmd.Process.Kill() }).Stop()
 
 			p.Cmd.Wait()
 			if status := p.Cmd.ProcessState.ExitCode(); status != len(signals)-1 {

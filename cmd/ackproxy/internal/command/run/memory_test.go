@@ -49,5 +49,5 @@ func TestBudgetsFollowTheLimit(t *testing.T) {
 	file := clitest.ConfigFile(t, "policies: [{name: letters, builtin: dlq, config: {create: {}}}]")
 	p := clitest.Start(t, "-c", file, "--upstream", orders(t), "--state", t.TempDir())
 	rejectOne(t, p.Address, 6<<20)
-	p.Line("message", "too large for max_record")
+	p.AwaitLogLine("message", "too large for max_record")
 }

@@ -38,11 +38,11 @@ func TestOrphansOfPlugins(t *testing.T) {
 		if err := syscall.Kill(pids[0], syscall.SIGKILL); err != nil {
 			t.Fatal(err)
 		}
-		if why := p.Line("message", "plugin is down")["why"]; why != "the process ended (signal: killed)" {
+		if why := p.AwaitLogLine("message", "plugin is down")["why"]; why != "the process ended (signal: killed)" {
 			t.Errorf("reason why the plugin is down: got %v, want the kill", why)
 		}
 
-		p.Line("message", "plugin runs")
+		p.AwaitLogLine("message", "plugin runs")
 		testkit.Eventually(t, "the plugin to be the only child", func() bool {
 			return len(children(t, p.Cmd.Process.Pid)) <= 1
 		})

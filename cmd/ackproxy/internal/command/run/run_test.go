@@ -26,7 +26,7 @@ func TestRun(t *testing.T) {
 	audit := filepath.Join(t.TempDir(), "audit.jsonl")
 	p := clitest.Start(t, "--upstream", clitest.Cluster(t), "--audit", "file:"+audit, "--state", "st")
 
-	l := p.Line("message", "audits, hides from clients or forwards unchanged")
+	l := p.AwaitLogLine("message", "audits, hides from clients or forwards unchanged")
 	for field, want := range map[string]string{
 		"audited": "file:" + audit,
 		"armed":   "key 80",
@@ -38,14 +38,14 @@ func TestRun(t *testing.T) {
 		}
 	}
 
-	p.Answers("/readyz", http.StatusOK)
+	p.AwaitHTTPStatus("/readyz", http.StatusOK)
 	if status, body := p.Get("/livez"); status != http.StatusOK || body != "ok\n" {
 		t.Errorf("/livez: got %d %q, want 200 ok", status, body)
 	}
 
 	acknowledge := clitest.Golden(t)["share_ack_req_v1_reject_range"]
 	c := p.Dial()
-	answer := clitest.Ask(t, c, acknowledge.Bytes(t))
+	answer := clitest.RoundTrip(t, c, acknowledge.Bytes(t))
 	if status, o := clitest.DecodeJSON(t, answer, "--response", "--api-key", "79", "--api-version", "1"); status != 0 ||
 		o[0].Decode != "exact" {
 		t.Errorf("decoded response: got %+v, want exact", o)
@@ -96,14 +96,14 @@ func TestSecondSignal(t *testing.T) {
 	holdOne(t, p.Address)
 	c := p.Dial()
 	versions := clitest.Golden(t)["k440_api_versions_v3_req"]
-	clitest.Ask(t, c, versions.Bytes(t))
+	clitest.RoundTrip(t, c, versions.Bytes(t))
 	p.Signal(syscall.SIGINT)
-	p.Line("message", "draining")
-	p.Answers("/readyz", http.StatusServiceUnavailable)
-	clitest.Ask(t, c, versions.Bytes(t))
+	p.AwaitLogLine("message", "draining")
+	p.AwaitHTTPStatus("/readyz", http.StatusServiceUnavailable)
+	clitest.RoundTrip(t, c, versions.Bytes(t))
 	p.Signal(syscall.SIGTERM)
-	p.Line("message", "stopping at once")
-	p.Line("error", "1 records will be delivered again, in the groups billing")
+	p.AwaitLogLine("message", "stopping at once")
+	p.AwaitLogLine("error", "1 records will be delivered again, in the groups billing")
 
 	if status := p.Wait(); status != 1 {
 		t.Errorf("status %d, want 1: connections were cut", status)
@@ -122,10 +122,10 @@ func TestDrainUnseen(t *testing.T) {
 	p := clitest.Start(t, "--upstream", orders(t), "--audit", "none", "--admin", "none")
 	holdOne(t, p.Address)
 	p.Signal(syscall.SIGTERM)
-	p.Line("message", "draining")
-	p.Line("message", "draining") // logged again after a second
+	p.AwaitLogLine("message", "draining")
+	p.AwaitLogLine("message", "draining") // logged again after a second
 	p.Signal(syscall.SIGTERM)
-	p.Line("message", "stopping at once")
+	p.AwaitLogLine("message", "stopping at once")
 }
 
 // orders starts a cluster with the topic orders. The group billing reads it from the start.
@@ -175,8 +175,8 @@ func TestHangup(t *testing.T) {
 	}
 
 	p.Signal(syscall.SIGHUP)
-	p.Line("message", "audit files reopened")
-	clitest.Ask(t, p.Dial(), clitest.Golden(t)["share_ack_req_v1_reject_range"].Bytes(t))
+	p.AwaitLogLine("message", "audit files reopened")
+	clitest.RoundTrip(t, p.Dial(), clitest.Golden(t)["share_ack_req_v1_reject_range"].Bytes(t))
 	p.Signal(syscall.SIGTERM)
 
 	if status := p.Wait(); status != 0 {
@@ -195,7 +195,7 @@ func TestNoUpstream(t *testing.T) {
 	t.Parallel()
 	address := testkit.UnusedAddress(t)
 	p := clitest.Start(t, "--upstream", address, "--audit", "none")
-	p.Line("message", "upstream not reached")
+	p.AwaitLogLine("message", "upstream not reached")
 
 	if status, body := p.Get("/readyz"); status != http.StatusServiceUnavailable ||
 		!strings.Contains(body, "no upstream") {
@@ -260,7 +260,7 @@ func TestCannotStart(t *testing.T) {
 func TestAuditReaderLeaves(t *testing.T) {
 	t.Parallel()
 	p := clitest.Start(t, "--upstream", clitest.Cluster(t), "--audit", "stdout")
-	p.Answers("/readyz", http.StatusOK)
+	p.AwaitHTTPStatus("/readyz", http.StatusOK)
 
 	// The status is the last line of a start. So the proxy notices the missing reader only with the client's request.
 	lines := bufio.NewScanner(p.Out)
@@ -272,9 +272,9 @@ func TestAuditReaderLeaves(t *testing.T) {
 
 	p.Out.Close()
 	c := p.Dial()
-	clitest.Ask(t, c, clitest.Golden(t)["share_ack_req_v1_reject_range"].Bytes(t))
+	clitest.RoundTrip(t, c, clitest.Golden(t)["share_ack_req_v1_reject_range"].Bytes(t))
 	c.Close()
-	p.Line("message", "draining: nothing reads the audit log")
+	p.AwaitLogLine("message", "draining: nothing reads the audit log")
 
 	if status := p.Wait(); status != 0 {
 		t.Errorf("exit status: got %d, want 0", status)

@@ -36,11 +36,11 @@ func TestUnsentLinesGoToStandardOutput(t *testing.T) {
 	t.Parallel()
 	config := clitest.ConfigFile(t,
 		`audit: {stdout: unsent, extra_sink: "{type: kafka, topic: audit, flush_timeout: 100ms}"}`)
-	p := clitest.Start(t, "-c", config, "--upstream", clitest.HangsUp(t))
+	p := clitest.Start(t, "-c", config, "--upstream", clitest.DisconnectingBroker(t))
 	p.Signal(syscall.SIGTERM)
 	out, _ := io.ReadAll(p.Out)
 	if strings.Count(string(out), `"sinks":["kafka:audit"]`) != 1 || strings.Count(string(out), `"kind":"stop"`) != 1 {
 		t.Errorf("standard output: got %s, want the Kafka sink named once, and one stop event", out)
 	}
-	p.Line("error", "copied to standard output")
+	p.AwaitLogLine("error", "copied to standard output")
 }

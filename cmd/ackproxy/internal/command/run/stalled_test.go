@@ -22,7 +22,7 @@ func TestStalledStandardOutput(t *testing.T) {
 
 			c := p.Dial()
 			for n := range requests {
-				clitest.Ask(t, c, madeUp(string(rune('一'+n)), 1))
+				clitest.RoundTrip(t, c, madeUp(string(rune('一'+n)), 1))
 			}
 
 			c.Close()

@@ -29,7 +29,7 @@ func TestStockLogSaysWhatItMissed(t *testing.T) {
 	rejectOne(t, p.Address, 1)
 	awaitMetric(p, `ackproxy_plugin_queued_outcomes.* 0`)
 	_ = syscall.Kill(plugin, syscall.SIGKILL) // on a busy machine, the proxy may have done so
-	p.Line("message", "plugin is down")
+	p.AwaitLogLine("message", "plugin is down")
 	p.Signal(syscall.SIGTERM)
 	p.Wait()
 

@@ -78,12 +78,12 @@ func (s *scope) addFlags(cmd *cobra.Command) {
 func (s *scope) checkNames() error {
 	for _, topic := range slices.Concat(s.topics, s.dlqTopics) {
 		if !topicPattern.MatchString(topic) {
-			return cli.Misused("%q is not a topic name (write up to 249 letters, digits, dots, _ and -)", topic)
+			return cli.UsageErrorf("%q is not a topic name (write up to 249 letters, digits, dots, _ and -)", topic)
 		}
 	}
 	for _, group := range s.groups {
 		if group == "" || group != strings.TrimSpace(group) { // kafka-acls.sh would trim it, and name another group
-			return cli.Misused("--group: %q is empty, or begins or ends with a space (write the group.id)", group)
+			return cli.UsageErrorf("--group: %q is empty, or begins or ends with a space (write the group.id)", group)
 		}
 	}
 	return nil
@@ -92,19 +92,19 @@ func (s *scope) checkNames() error {
 func (o *aclOptions) checkFlags() error {
 	switch {
 	case !slices.Contains(roles, o.role):
-		return cli.Misused("--role: write proxy, reader or operator")
+		return cli.UsageErrorf("--role: write proxy, reader or operator")
 	case strings.TrimSpace(principalType.ReplaceAllString(o.principal, "")) == "":
-		return cli.Misused("--principal is missing (write the Kafka user that gets the role, as in User:shop)")
+		return cli.UsageErrorf("--principal is missing (write the Kafka user that gets the role, as in User:shop)")
 	case strings.HasPrefix(o.principal, "user:"):
-		return cli.Misused("--principal: Kafka needs User: with a capital U")
+		return cli.UsageErrorf("--principal: Kafka needs User: with a capital U")
 	case len(o.topics) == 0 || len(o.groups) == 0:
-		return cli.Misused("--topic and --group are required (write '*' for all)")
+		return cli.UsageErrorf("--topic and --group are required (write '*' for all)")
 	case o.writesHistory && o.role == roleReader:
-		return cli.Misused("--write-history is for --role proxy: a reader writes nothing")
+		return cli.UsageErrorf("--write-history is for --role proxy: a reader writes nothing")
 	}
 
 	if err := audittopic.CheckName(o.auditTopic); err != nil {
-		return cli.Misused("--audit-topic: %w", err)
+		return cli.UsageErrorf("--audit-topic: %w", err)
 	}
 	return o.checkNames()
 }

@@ -120,7 +120,7 @@ func connectionYAML(cmd *cobra.Command, upstream *config.Upstream) (text string,
 
 	if path != "" {
 		if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() {
-			return "", cli.Misused("--command-config: the proxy must be able to read it again (name a regular file)")
+			return "", cli.UsageErrorf("--command-config: the proxy must be able to read it again (name a regular file)")
 		}
 		text = "kafka_client:                  # the brokers, TLS, and ackproxy's own credentials\n" +
 			"  properties: " + quoteYAML(path) + "\n"
@@ -128,7 +128,7 @@ func connectionYAML(cmd *cobra.Command, upstream *config.Upstream) (text string,
 
 	if !cmd.Flags().Changed(config.BootstrapServerFlag) {
 		if brokersInFile == nil {
-			return "", cli.Misused("the brokers are missing " +
+			return "", cli.UsageErrorf("the brokers are missing " +
 				"(write --bootstrap-server HOST:PORT, or --command-config with a file that has bootstrap.servers)")
 		}
 		return text, nil
@@ -136,7 +136,7 @@ func connectionYAML(cmd *cobra.Command, upstream *config.Upstream) (text string,
 
 	brokers := upstream.AnonymousClient().Bootstrap
 	if brokersInFile != nil && !kafkaclient.SharesAddress(brokers, brokersInFile) {
-		return "", cli.Misused("--bootstrap-server shares no address with %s, so the proxy would not use its credentials "+
+		return "", cli.UsageErrorf("--bootstrap-server shares no address with %s, so the proxy would not use its credentials "+
 			"(leave the flag out, or add the address to the file's bootstrap.servers)", path)
 	}
 

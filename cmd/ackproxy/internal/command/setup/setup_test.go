@@ -15,7 +15,7 @@ func TestMain(m *testing.M) { clitest.Main(m, NewInit, NewACLs) }
 
 func wantResult(t *testing.T, status int, text string, args ...string) string {
 	t.Helper()
-	result := clitest.Reading("", args...)
+	result := clitest.RunWithStdin("", args...)
 	if result.Status != status || !strings.Contains(result.Out+result.Err, text) {
 		t.Fatalf("%q: got %+v, want the exit code %d and %q", args, result, status, text)
 	}

@@ -26,11 +26,11 @@ var (
 func (c healthCheck) run(cmd *cobra.Command, args []string, admin string, format cli.OutputFormat) error {
 	flags := cmd.Flags()
 	if len(args) > 0 || flags.Changed("from") || flags.Changed("since") || flags.Changed("config") {
-		return cli.Misused(
+		return cli.UsageErrorf(
 			"%s asks the admin port of one proxy (leave out files, --from, --since and -c; --admin sets the address)",
 			c.flag)
 	}
-	base, err := cli.OwnAdminURL(admin)
+	base, err := cli.LocalAdminURL(admin)
 	if err != nil {
 		return err
 	}

@@ -17,7 +17,7 @@ import (
 func TestProxyWithoutABroker(t *testing.T) {
 	t.Parallel()
 	log := filepath.Join(t.TempDir(), "audit.jsonl")
-	p := clitest.Start(t, "--upstream", clitest.HangsUp(t), "--audit", "file:"+log)
+	p := clitest.Start(t, "--upstream", clitest.DisconnectingBroker(t), "--audit", "file:"+log)
 	await(t, []string{"--admin", p.Admin}, `running, no broker !`, `reaches no broker`)
 	await(t, []string{log, "-o", "json"}, `"concerns":\["no_broker"\]`)
 }
@@ -25,8 +25,8 @@ func TestProxyWithoutABroker(t *testing.T) {
 func TestCheck(t *testing.T) {
 	t.Parallel()
 	ready := clitest.Start(t, "--upstream", clitest.Cluster(t))
-	ready.Answers("/readyz", http.StatusOK)
-	notReady := clitest.Start(t, "--upstream", clitest.HangsUp(t))
+	ready.AwaitHTTPStatus("/readyz", http.StatusOK)
+	notReady := clitest.Start(t, "--upstream", clitest.DisconnectingBroker(t))
 	application := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		io.WriteString(w, "<html>")
 	}))
@@ -54,7 +54,7 @@ func TestCheck(t *testing.T) {
 
 func TestCheckLivePassesWithoutKafka(t *testing.T) {
 	t.Parallel()
-	p := clitest.Start(t, "--upstream", clitest.HangsUp(t))
+	p := clitest.Start(t, "--upstream", clitest.DisconnectingBroker(t))
 	if out, code := ask("", "--check-live", "--admin", p.Admin, "-o", "json"); code != 0 ||
 		!strings.Contains(out, `{"alive":true}`) {
 		t.Errorf("without a broker: got exit code %d and %q, want 0 and alive", code, out)
@@ -69,7 +69,7 @@ func TestStatusFromEnvelopes(t *testing.T) {
 	t.Parallel()
 	p := clitest.Start(t, "--upstream", clitest.Cluster(t), "-c",
 		clitest.ConfigFile(t, "audit: {format: envelope, instance: wrapped}"))
-	p.Answers("/readyz", http.StatusOK)
+	p.AwaitHTTPStatus("/readyz", http.StatusOK)
 	p.Signal(os.Interrupt)
 
 	log, err := io.ReadAll(p.Out)

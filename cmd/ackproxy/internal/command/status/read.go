@@ -59,7 +59,7 @@ func readRosterFromLog(cmd *cobra.Command, in cli.LogInput, since time.Time) (ro
 }
 
 func queryRosterFromAdminPort(cmd *cobra.Command, in cli.LogInput) (roster.Roster, error) {
-	base, err := cli.OwnAdminURL(in.Admin)
+	base, err := cli.LocalAdminURL(in.Admin)
 	if err != nil {
 		return roster.Roster{}, err
 	}

@@ -58,7 +58,7 @@ Exit codes:
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		switch {
 		case check && checkLive:
-			return cli.Misused(
+			return cli.UsageErrorf(
 				"--check and --check-live exclude each other (use --check-live if a failure replaces the container)")
 		case check:
 			return readiness.run(cmd, args, admin, format)
@@ -72,14 +72,14 @@ Exit codes:
 			return err
 		}
 
-		usesAdminPort := !inTopic && len(args) == 0 && !in.Stdin(cmd)
+		usesAdminPort := !inTopic && len(args) == 0 && !in.UsesStdin(cmd)
 		switch {
 		case !inTopic && cmd.Flags().Changed("config"):
-			return cli.Misused("-c has the credentials for --from, which is missing (write --from kafka:TOPIC)")
+			return cli.UsageErrorf("-c has the credentials for --from, which is missing (write --from kafka:TOPIC)")
 		case usesAdminPort && !since.Time.IsZero():
-			return cli.Misused("--since needs --from or files: an admin port reports only the current state")
+			return cli.UsageErrorf("--since needs --from or files: an admin port reports only the current state")
 		case since.Time.After(time.Now()):
-			return cli.Misused("--since is in the future (write an age such as 90m)")
+			return cli.UsageErrorf("--since is in the future (write an age such as 90m)")
 		}
 
 		var found roster.Roster

@@ -290,7 +290,7 @@ func TestPortOfASidecar(t *testing.T) {
 		"[::1]:80":   "[::1]:80",
 	} {
 		t.Setenv("ACKPROXY_ADMIN_LISTEN", listen)
-		if got, _ := cli.OwnAdminURL(""); got != "http://"+want {
+		if got, _ := cli.LocalAdminURL(""); got != "http://"+want {
 			t.Errorf("%q: got %s, want %s", listen, got, want)
 		}
 	}

@@ -68,7 +68,7 @@ func TestLastThatMatch(t *testing.T) {
 			"-n 9 --since " + minute(28):   rejects[28:],
 			"--since 2h --proxy elsewhere": nil,
 		} {
-			r := clitest.Reading("",
+			r := clitest.RunWithStdin("",
 				append([]string{"tail", input}, strings.Fields("-o json --type reject --until 1m "+args)...)...)
 			if r.Status != 0 || r.Out != strings.Join(want, "") {
 				t.Errorf("%s %s: status %d, %d lines, want %d: %s",
@@ -78,11 +78,11 @@ func TestLastThatMatch(t *testing.T) {
 	}
 
 	rotated := clitest.ConfigFile(t, strings.Join(rejects[20:], ""))
-	if r := clitest.Reading("", "tail", rotated, "-n", "1000", "--until", "1m"); !strings.Contains(r.Err,
+	if r := clitest.RunWithStdin("", "tail", rotated, "-n", "1000", "--until", "1m"); !strings.Contains(r.Err,
 		"the file begins at") {
 		t.Errorf("got %+v, want a note on where the file begins", r)
 	}
-	if r := clitest.Reading(string(log), "tail", "-o", "json", "--type", "reject", "--since", minute(3), "--until",
+	if r := clitest.RunWithStdin(string(log), "tail", "-o", "json", "--type", "reject", "--since", minute(3), "--until",
 		minute(5)); r.Out != rejects[3]+rejects[4] {
 		t.Errorf("got %+v, want the Rejects of minutes 3 and 4", r)
 	}
@@ -103,7 +103,7 @@ func TestAskedAcknowledgementLeads(t *testing.T) {
 		"--type dead_letter --until now": "reject",
 		"--type got --until 23:59":       "got",
 	} {
-		r := clitest.Reading(strings.Join(p.Written(), ""), strings.Fields("tail "+args)...)
+		r := clitest.RunWithStdin(strings.Join(p.Written(), ""), strings.Fields("tail "+args)...)
 		if words := strings.Fields(r.Out); strings.Count(r.Out, "\n") != 1 || words[2] != want {
 			t.Errorf("%s: got %+v, want one line with %q", args, r, want)
 		}

@@ -67,13 +67,13 @@ func (f *eventFilter) normalizeAndValidate() error {
 	f.kind = strings.TrimPrefix(f.kind, "share.")
 	f.kind = cmp.Or(printedTypes[f.kind], f.kind)
 	if kinds := append(slices.Clone(ackTypes), eventTypes...); f.kind != "" && !slices.Contains(kinds, f.kind) {
-		return cli.Misused("--type %s: write %s", term.Visible(f.kind), strings.Join(kinds, ", "))
+		return cli.UsageErrorf("--type %s: write %s", term.Visible(f.kind), strings.Join(kinds, ", "))
 	}
 	if f.verdict != "" && !slices.Contains(verdicts, f.verdict) {
-		return cli.Misused("--verdict %s: write %s", term.Visible(f.verdict), strings.Join(verdicts, ", "))
+		return cli.UsageErrorf("--verdict %s: write %s", term.Visible(f.verdict), strings.Join(verdicts, ", "))
 	}
 	if !f.until.Time.IsZero() && f.until.Time.Before(f.since.Time) {
-		return cli.Misused("--until is before --since")
+		return cli.UsageErrorf("--until is before --since")
 	}
 	if f.topic != "" {
 		f.topics = newTopicMatcher(f.topic)

@@ -17,7 +17,7 @@ func TestLimitsOfAGroup(t *testing.T) {
 		`"policy":[{"name":"rules","action":"pass","reason":"rule retry delays the request"}]`)
 	m.In("other").Limited(5, 5, event.ReasonRule, logtest.RateByRule)
 
-	r := clitest.Reading(m.String(), "tail", "-", "--group", "g")
+	r := clitest.RunWithStdin(m.String(), "tail", "-", "--group", "g")
 	for _, want := range []string{": paused, group g", "memory: 1 record per fetch", "policy rules/retry"} {
 		if !strings.Contains(r.Out, want) || strings.Contains(r.Out, "go-slowly") || strings.Contains(r.Out, "\x1b") {
 			t.Errorf("want %q, no other group and no escape code in %q, %s", want, r.Out, r.Err)

@@ -62,17 +62,17 @@ Exit codes:
 			return err
 		}
 		if lines < 0 {
-			return cli.Misused("--lines: write 0 or more")
+			return cli.UsageErrorf("--lines: write 0 or more")
 		}
 		if !f.since.Time.IsZero() && !cmd.Flags().Changed("lines") {
 			lines = allEvents
 		}
 
 		in := cli.LogInput{
-			Files:  args,
-			Admin:  admin,
-			Follow: true,
-			Whole:  f.hasConditions() || (cmd.Flags().Changed("lines") && lines > 0),
+			Files:     args,
+			Admin:     admin,
+			Follow:    true,
+			FromStart: f.hasConditions() || (cmd.Flags().Changed("lines") && lines > 0),
 		}
 
 		inTopic, err := from.Given(cmd, in)
@@ -176,7 +176,7 @@ func (t *tail) followLog(cmd *cobra.Command, in cli.LogInput) (err error) {
 			time.AfterFunc(time.Until(until.Add(writeDelay)), func() { close(passed) })
 		}
 	}
-	if in.Stdin(cmd) { // a pipe does not say where its backlog ends
+	if in.UsesStdin(cmd) { // a pipe does not say where its backlog ends
 		t.caughtUp = true
 		if until.After(time.Now()) {
 			awaitUntil()

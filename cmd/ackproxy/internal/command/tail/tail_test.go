@@ -21,7 +21,7 @@ func TestTailText(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if r := clitest.Reading("no line of a log\n"+clitest.Trouble(t), "tail"); r.Status != 0 ||
+	if r := clitest.RunWithStdin("no line of a log\n"+clitest.TroubleLog(t), "tail"); r.Status != 0 ||
 		r.Out != string(want) || r.Err != "" {
 		t.Errorf("status %d: %s\n%s\nwant\n%s", r.Status, r.Err, r.Out, want)
 	}
@@ -30,7 +30,7 @@ func TestTailText(t *testing.T) {
 // A log can come from anywhere. No text in it may control the terminal.
 func TestTailHostileLog(t *testing.T) {
 	const bad = `x\u001b[2J\ny`
-	r := clitest.Reading(`{"v":1,"type":"`+bad+`","verdict":{"state":"`+bad+`"}}`+"\n", "tail")
+	r := clitest.RunWithStdin(`{"v":1,"type":"`+bad+`","verdict":{"state":"`+bad+`"}}`+"\n", "tail")
 	if r.Status != 0 || strings.Contains(r.Out, "\x1b") || strings.Count(r.Out, `"x\x1b[2J\ny"`) != 2 {
 		t.Errorf("got %+v, want the type and the verdict escaped", r)
 	}
@@ -57,7 +57,7 @@ func TestTailFilter(t *testing.T) {
 		"--type policy.action":            0,
 		"--type reject --verdict refused": 0,
 	} {
-		r := clitest.Reading(clitest.Trouble(t), append([]string{"tail", "-o", "json"}, strings.Fields(args)...)...)
+		r := clitest.RunWithStdin(clitest.TroubleLog(t), append([]string{"tail", "-o", "json"}, strings.Fields(args)...)...)
 		if got := strings.Count(r.Out, "\n"); got != want || r.Status != 0 {
 			t.Errorf("%s: %d lines, want %d; status %d, %s", args, got, want, r.Status, r.Err)
 		}
@@ -160,7 +160,7 @@ func TestTailRunningProxy(t *testing.T) {
 	}))
 	defer proxy.Close()
 
-	r := clitest.Reading("", "tail", "-o", "json", "-n", "3", "--admin", strings.TrimPrefix(proxy.URL, "http://"))
+	r := clitest.RunWithStdin("", "tail", "-o", "json", "-n", "3", "--admin", strings.TrimPrefix(proxy.URL, "http://"))
 	var seqs []string
 	for line := range strings.Lines(r.Out) {
 		_, seq, _ := strings.Cut(line, `"seq":`)

@@ -180,7 +180,7 @@ func (m *topicMatcher) skippedEventsWarning() string {
 	if len(m.undecided) == 0 || (len(m.wanted) == idLength && !m.sawWantedAsName()) {
 		return ""
 	}
-	list := term.Few(slices.Sorted(maps.Keys(m.undecided)), 3)
+	list := term.JoinFirst(slices.Sorted(maps.Keys(m.undecided)), 3)
 	return "left out events that have only the id of their topic (" + list + "); to see them, write --topic=ID"
 }
 

@@ -72,7 +72,7 @@ func TestTopicOfUnnamedLines(t *testing.T) {
 		}
 
 		for args, want := range cases {
-			r := clitest.Reading(text,
+			r := clitest.RunWithStdin(text,
 				append([]string{"tail", input}, strings.Fields("-o json --until 1m "+args)...)...)
 			if r.Status != 0 || r.Out != strings.Join(want, "") {
 				t.Errorf("%s %s: status %d, %d lines, want %d: %s",
@@ -89,7 +89,7 @@ func TestTopicOfUnnamedLines(t *testing.T) {
 		}
 	}
 
-	if r := clitest.Reading(text, "tail", "--topic", "orders"); strings.Count(r.Out, "orders/0") != 3 {
+	if r := clitest.RunWithStdin(text, "tail", "--topic", "orders"); strings.Count(r.Out, "orders/0") != 3 {
 		t.Errorf("the text does not have the name:\n%s", r.Out)
 	}
 }
@@ -112,7 +112,7 @@ func TestTopicIDFromTheCluster(t *testing.T) {
 	line := strings.Replace(string(p.Acquire(nil, 1, 1, 1)), p.TopicID(), codec.UUID(created.ID).String(), 1)
 	args := []string{"tail", auditTopic(t, broker, line), "-o", "json", "--until", "1m", "--topic"}
 	for topic, want := range map[string]string{"shipments": line, "another": ""} {
-		if r := clitest.Reading("", slices.Concat(args, []string{topic})...); r.Status != 0 || r.Out != want {
+		if r := clitest.RunWithStdin("", slices.Concat(args, []string{topic})...); r.Status != 0 || r.Out != want {
 			t.Errorf("%s: got %+v, want %q", topic, r, want)
 		}
 	}

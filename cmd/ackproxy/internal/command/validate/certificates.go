@@ -29,7 +29,7 @@ func inspectProxyCertificates(
 			all = append(all, proxyCertificate{Key: side + ".cert", Ends: status.Expires})
 		}
 		for _, problem := range status.Problems {
-			for _, m := range config.Mistakes(settings.PrefixErrorKey(side, problem)) {
+			for _, m := range config.SplitConfigErrors(settings.PrefixErrorKey(side, problem)) {
 				warnings = append(warnings, config.Problem{File: file, Key: m.Key, Problem: m.Problem, Hint: m.Hint})
 			}
 		}

@@ -43,7 +43,7 @@ func checkDLQPolicies(ctx context.Context, c config.Config) (all []policyReport)
 			cancel()
 		}
 
-		for _, m := range config.Mistakes(err) {
+		for _, m := range config.SplitConfigErrors(err) {
 			r.Problems = append(r.Problems, fmt.Sprintf("policies[%d].config.%v", i, m))
 		}
 

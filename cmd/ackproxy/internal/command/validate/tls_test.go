@@ -79,7 +79,7 @@ func TestValidateOnlineTLS(t *testing.T) {
 		"without a certificate": {closed, "", "it requires a client certificate, and ackproxy sent none", 1},
 		"another name": {broker("kafka.example", tls.NoClientCert), "",
 			"its certificate is not for 127.0.0.1", 1},
-		"no TLS there": {clitest.HangsUp(t), "", "maybe this port does not use TLS", 1},
+		"no TLS there": {clitest.DisconnectingBroker(t), "", "maybe this port does not use TLS", 1},
 	} {
 		file := clitest.ConfigFile(t,
 			fmt.Sprintf("upstream: {bootstrap: [%q], dial_timeout: 5s, tls: {enabled: true, ca: %s/ca.crt%s}}\n",

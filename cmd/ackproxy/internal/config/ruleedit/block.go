@@ -20,8 +20,8 @@ var (
 	formerLine = regexp.MustCompile(`\n *# ackproxy restores "rules:( +\S+)?" when no rule is left`)
 )
 
-// block is a list with a dash before each rule, or "rules:" without any, which becomes one.
-type block struct {
+// blockList is a list with a dash before each rule, or "rules:" without any, which becomes one.
+type blockList struct {
 	text       string
 	key        int   // the offset of the word rules
 	afterColon int   // the offset after its colon
@@ -29,11 +29,12 @@ type block struct {
 	items      []*yaml.Node
 }
 
-func findBlock(text string, key, items *yaml.Node) (b block, found bool) {
-	b = block{text: text, key: offsetOf(text, key), items: items.Content}
+func findBlockList(text string, key, items *yaml.Node) (b blockList, found bool) {
+	b = blockList{text: text, key: nodeOffset(text, key), items: items.Content}
 	if b.key < 0 || !strings.Contains(text[b.key:], ":") {
 		return b, false
 	}
+
 	b.afterColon = b.key + strings.IndexByte(text[b.key:], ':') + 1
 	if len(items.Content) == 0 {
 		return b, items.Kind == yaml.ScalarNode || strings.HasPrefix(text[b.afterColon:], emptyList)
@@ -41,8 +42,9 @@ func findBlock(text string, key, items *yaml.Node) (b block, found bool) {
 	if items.Style&yaml.FlowStyle != 0 {
 		return b, false
 	}
+
 	for _, item := range items.Content {
-		start := lineStart(text, max(offsetOf(text, item), 0))
+		start := lineStart(text, max(nodeOffset(text, item), 0))
 		for start > 0 && !dashLine.MatchString(text[start:]) { // a dash can have a line of its own
 			start = lineStart(text, start-1)
 		}
@@ -51,16 +53,18 @@ func findBlock(text string, key, items *yaml.Node) (b block, found bool) {
 		}
 		b.dashes = append(b.dashes, start)
 	}
+
 	return b, true
 }
 
-// lastLine returns the start of the last line of a rule that passes a test.
-func (b block) lastLine(i int, counts func(line string) bool) int {
+// lastMatchingLineStart returns the start of the last line of a rule that passes a test.
+func (b blockList) lastMatchingLineStart(i int, counts func(line string) bool) int {
 	last := b.dashes[i]
 	end := len(b.text)
 	if i+1 < len(b.dashes) {
 		end = b.dashes[i+1]
 	}
+
 	at := last
 	for line := range strings.Lines(b.text[last:end]) {
 		if documentMarker.MatchString(line) {
@@ -71,10 +75,11 @@ func (b block) lastLine(i int, counts func(line string) bool) int {
 		}
 		at += len(line)
 	}
+
 	return last
 }
 
-func (b block) with(e *Entry) string {
+func (b blockList) withRule(e *Entry) string {
 	if len(b.dashes) == 0 {
 		indent := indentOf(b.text[lineStart(b.text, b.key):]) + "  "
 		former := noRules.FindString(b.text[b.afterColon:])
@@ -85,17 +90,18 @@ func (b block) with(e *Entry) string {
 		}
 		return withLineAfter(opened, b.afterColon, lines)
 	}
+
 	last := len(b.dashes) - 1
 	indent := indentOf(b.text[b.dashes[last]:])
 	belongs := func(line string) bool { // a comment inside the rule stays with it
-		return hasContent(line) || strings.TrimSpace(line) != "" && len(indentOf(line)) > len(indent)
+		return hasContent(line) || (strings.TrimSpace(line) != "" && len(indentOf(line)) > len(indent))
 	}
-	return withLineAfter(b.text, b.lastLine(last, belongs), indent+"- "+e.YAML())
+	return withLineAfter(b.text, b.lastMatchingLineStart(last, belongs), indent+"- "+e.YAML())
 }
 
-// replace keeps the comments of the rule: one at the end of the new line, and any others above it.
-func (b block) replace(i int, e *Entry) string {
-	start, end := b.dashes[i], lineEnd(b.text, b.lastLine(i, hasContent))
+// withRuleReplaced keeps the comments of the rule: one at the end of the new line, and any others above it.
+func (b blockList) withRuleReplaced(i int, e *Entry) string {
+	start, end := b.dashes[i], lineEnd(b.text, b.lastMatchingLineStart(i, hasContent))
 	indent := indentOf(b.text[start:])
 	var above string
 	for line := range strings.Lines(b.text[start:end]) {
@@ -103,6 +109,7 @@ func (b block) replace(i int, e *Entry) string {
 			above += line
 		}
 	}
+
 	rule := indent + "- " + e.YAML()
 	for n, comment := range lineComments(b.items[i]) {
 		if n == 0 {
@@ -124,8 +131,8 @@ func lineComments(n *yaml.Node) (all []string) {
 	return all
 }
 
-func (b block) without(i int) string {
-	text := withoutLines(b.text, b.dashes[i], b.lastLine(i, hasContent))
+func (b blockList) withoutRule(i int) string {
+	text := withoutLines(b.text, b.dashes[i], b.lastMatchingLineStart(i, hasContent))
 	if len(b.dashes) > 1 {
 		return text
 	}

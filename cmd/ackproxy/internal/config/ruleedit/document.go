@@ -1,4 +1,5 @@
-// Package ruleedit adds rules to the text of a user's file, and removes them. All other bytes stay, so a rule that is added and removed again leaves no trace. Each edit is checked with the proxy's own parser. Start with Document.
+// Package ruleedit adds rules to the text of a user's file, and removes them. All other bytes stay, so a rule that is
+// added and removed again leaves no trace. Each edit is checked with the proxy's own parser. Start with Document.
 package ruleedit
 
 import (
@@ -30,13 +31,13 @@ type Document struct {
 	warnings []*settings.Mistake
 }
 
-// Mistakes is the error for a text that is no valid file of rules.
-type Mistakes []*settings.Mistake
+// ValidationErrors is the error for a text that is no valid file of rules.
+type ValidationErrors []*settings.Mistake
 
 // Error names each error with its position.
-func (all Mistakes) Error() string {
+func (e ValidationErrors) Error() string {
 	var lines []string
-	for _, m := range all {
+	for _, m := range e {
 		lines = append(lines, fmt.Sprintf("line %d, column %d: %s", max(m.Line, 1), max(m.Column, 1), m.Error()))
 	}
 	return strings.Join(lines, "; ")
@@ -49,21 +50,21 @@ func Parse(text []byte) (*Document, error) {
 	}
 	all, m := rules.Parse(text)
 	if len(m.All) > 0 {
-		return nil, Mistakes(m.All)
+		return nil, ValidationErrors(m.All)
 	}
-	return &Document{text, all, m.Warnings}, nil
+	return &Document{Bytes: text, Rules: all, warnings: m.Warnings}, nil
 }
 
 // Checksum returns what a proxy states once it has these rules.
 func (d *Document) Checksum() string { return rules.Checksum(d.Bytes) }
 
-func (d *Document) index(name string) int {
+func (d *Document) ruleIndex(name string) int {
 	return slices.IndexFunc(d.Rules, func(r rules.Rule) bool { return r.Name == name })
 }
 
 // Rule returns the rule with a name, or nil.
 func (d *Document) Rule(name string) *rules.Rule {
-	if i := d.index(name); i >= 0 {
+	if i := d.ruleIndex(name); i >= 0 {
 		return &d.Rules[i]
 	}
 	return nil
@@ -74,7 +75,7 @@ func (d *Document) Has(e *Entry) bool { return reflect.DeepEqual(d.Rule(e.Name),
 
 // Warnings returns what can have no effect in a rule, or more than is meant.
 func (d *Document) Warnings(name string) (texts []string) {
-	key := fmt.Sprintf("rules[%d]", d.index(name))
+	key := fmt.Sprintf("rules[%d]", d.ruleIndex(name))
 	for _, w := range d.warnings {
 		if strings.HasPrefix(w.Key, key) {
 			texts = append(texts, name+strings.TrimPrefix(w.Error(), key))
@@ -85,34 +86,39 @@ func (d *Document) Warnings(name string) (texts []string) {
 
 // With returns the document with a further rule at its end.
 func (d *Document) With(e *Entry) (*Document, error) {
-	return d.edit(append(slices.Clone(d.Rules), e.Rule), func(l list) string { return l.with(e) })
+	return d.editAndVerify(append(slices.Clone(d.Rules), e.Rule), func(l ruleList) string { return l.withRule(e) })
 }
 
 // Without returns the document without a rule that it has.
 func (d *Document) Without(name string) (*Document, error) {
-	i := d.index(name)
-	return d.edit(slices.Delete(slices.Clone(d.Rules), i, i+1), func(l list) string { return l.without(i) })
+	i := d.ruleIndex(name)
+	return d.editAndVerify(slices.Delete(slices.Clone(d.Rules), i, i+1), func(l ruleList) string {
+		return l.withoutRule(i)
+	})
 }
 
 // Replace returns the document with a rule in the place of the one with its name.
 func (d *Document) Replace(e *Entry) (*Document, error) {
-	i := d.index(e.Name)
-	return d.edit(slices.Replace(slices.Clone(d.Rules), i, i+1, e.Rule), func(l list) string { return l.replace(i, e) })
+	i := d.ruleIndex(e.Name)
+	return d.editAndVerify(slices.Replace(slices.Clone(d.Rules), i, i+1, e.Rule), func(l ruleList) string {
+		return l.withRuleReplaced(i, e)
+	})
 }
 
-// list is the list of rules in a text. Its methods return the whole new text.
-type list interface {
-	with(*Entry) string
-	replace(i int, e *Entry) string
-	without(i int) string
+// ruleList is the list of rules in a text. Its methods return the whole new text.
+type ruleList interface {
+	withRule(*Entry) string
+	withRuleReplaced(i int, e *Entry) string
+	withoutRule(i int) string
 }
 
-func (d *Document) edit(want []rules.Rule, change func(list) string) (*Document, error) {
-	text, encode := decode(d.Bytes)
-	l, found := findList(text, len(d.Rules))
+func (d *Document) editAndVerify(want []rules.Rule, change func(ruleList) string) (*Document, error) {
+	text, encode := normalizeEncoding(d.Bytes)
+	l, found := findRuleList(text, len(d.Rules))
 	if !found || !bytes.Equal(encode(text), d.Bytes) {
 		return nil, errLayout
 	}
+
 	edited, err := Parse(encode(change(l)))
 	if err != nil {
 		return nil, fmt.Errorf("the result would not be valid: %w", err)
@@ -123,8 +129,8 @@ func (d *Document) edit(want []rules.Rule, change func(list) string) (*Document,
 	return edited, nil
 }
 
-// decode returns a text in UTF-8 in which each line ends with \n, and the way back.
-func decode(b []byte) (text string, encode func(string) []byte) {
+// normalizeEncoding returns a text in UTF-8 in which each line ends with \n, and the way back.
+func normalizeEncoding(b []byte) (text string, encode func(string) []byte) {
 	utf8, widen := files.Decode(b)
 	text = string(utf8)
 	lineEnd := "\n"
@@ -138,26 +144,28 @@ func decode(b []byte) (text string, encode func(string) []byte) {
 	}
 }
 
-// findList finds a list of so many rules.
-func findList(text string, length int) (l list, found bool) {
+// findRuleList finds a list of so many rules.
+func findRuleList(text string, length int) (l ruleList, found bool) {
 	root, err := parseNode(text)
 	if err != nil || root.Kind != yaml.MappingNode || len(root.Content) != 2 {
 		return nil, false
 	}
+
 	key := root.Content[0]
 	items := root.Content[1]
 	isNull := items.Tag == "!!null"
-	if items.Kind != yaml.SequenceNode && !isNull || len(items.Content) != length {
+	if (items.Kind != yaml.SequenceNode && !isNull) || len(items.Content) != length {
 		return nil, false
 	}
+
 	inBraces := root.Style&yaml.FlowStyle != 0 || isJSON(text)
-	if block, found := findBlock(text, key, items); found && !inBraces {
+	if block, found := findBlockList(text, key, items); found && !inBraces {
 		return block, true
 	}
 	if isNull {
 		return nil, false
 	}
-	return findFlow(text, items)
+	return findFlowList(text, items)
 }
 
 func isJSON(text string) bool { return json.Valid([]byte(strings.TrimPrefix(text, byteOrderMark))) }
@@ -175,12 +183,13 @@ func parseNode(text string) (*yaml.Node, error) {
 
 const byteOrderMark = "\ufeff"
 
-// offsetOf returns where a node begins, or -1.
-func offsetOf(text string, n *yaml.Node) int {
+// nodeOffset returns where a node begins, or -1.
+func nodeOffset(text string, n *yaml.Node) int {
 	lines := strings.SplitAfterN(text, "\n", n.Line+1)
 	if n.Line < 1 || len(lines) < n.Line {
 		return -1
 	}
+
 	line := strings.TrimPrefix(lines[n.Line-1], byteOrderMark)
 	start := len(strings.Join(lines[:n.Line], "")) - len(line)
 	column := 1
@@ -224,7 +233,7 @@ func hasContent(line string) bool {
 
 // Padded returns the document's bytes with spaces at their end, so that they have a length. That changes no rule.
 func (d *Document) Padded(length int) []byte {
-	_, encode := decode(d.Bytes)
+	_, encode := normalizeEncoding(d.Bytes)
 	space := encode(" ")
 	return append(slices.Clone(d.Bytes), bytes.Repeat(space, max(length-len(d.Bytes), 0)/len(space))...)
 }
@@ -238,10 +247,12 @@ func Diff(before, after *Document) (lines []string) {
 		old = old[1:]
 		edited = edited[1:]
 	}
+
 	for len(old) > 0 && len(edited) > 0 && old[len(old)-1] == edited[len(edited)-1] {
 		old = old[:len(old)-1]
 		edited = edited[:len(edited)-1]
 	}
+
 	for _, line := range old {
 		if len(edited) > 0 && edited[0] == line {
 			edited = edited[1:]
@@ -249,6 +260,7 @@ func Diff(before, after *Document) (lines []string) {
 			lines = append(lines, "-"+line)
 		}
 	}
+
 	for _, line := range edited {
 		lines = append(lines, "+"+line)
 	}

@@ -66,7 +66,13 @@ func must[T any](t *testing.T) func(T, error) T {
 
 func TestPauseAndResumeLeaveNoTrace(t *testing.T) {
 	until := time.Date(2100, 1, 5, 9, 30, 0, 0, time.UTC)
-	one := must[*Entry](t)((&Pause{Group: "a\"}, #\\ ü\n", Until: until, Note: "it's #1: [x]", NoEase: true}).Entry())
+	one := must[*Entry](t)((&Pause{
+		Group:       "a\"}, #\\ ü\n",
+		Until:       until,
+		Note:        "it's #1: [x]",
+		NoSlowStart: true,
+	}).Entry())
+
 	other := must[*Entry](t)((&Pause{Group: "123", Pod: "pod-a"}).Entry())
 	for layout, text := range layouts {
 		for form, save := range savedAs {
@@ -80,6 +86,7 @@ func TestPauseAndResumeLeaveNoTrace(t *testing.T) {
 				if padded := edit(Parse(original.Padded(len(paused.Bytes)))); len(padded.Bytes) != len(paused.Bytes) {
 					t.Errorf("the padded text has %d bytes, want %d", len(padded.Bytes), len(paused.Bytes))
 				}
+
 				for _, order := range [][2]*Entry{{one, other}, {other, one}} {
 					resumed := edit(edit(paused.Without(order[0].Name)).Without(order[1].Name))
 					if !bytes.Equal(resumed.Bytes, original.Bytes) {
@@ -113,9 +120,11 @@ func TestReplacementKeepsPlaceAndComments(t *testing.T) {
 	for text, want := range map[string]string{
 		layouts["one line each"]: "rules:\n- " + rule + " # why\n\n# about b\n- " + second + "\n# the end\n",
 		layouts["brackets"]:      "rules: [" + rule + ", " + second + "]\n",
-		"rules:\n- name: a # one\n  # two\n  match: {type: reject} # three\n  do: {change: release}\n": "rules:\n  # two\n# three\n- " + rule + " # one\n",
+		"rules:\n- name: a # one\n  # two\n  match: {type: reject} # three\n  do: {change: release}\n": "rules:\n  # two\n# three\n- " +
+			rule + " # one\n",
 	} {
-		if got := edit(edit(Parse([]byte(text))).Replace(must[*Entry](t)(ParseEntry(rule)))); string(got.Bytes) != want {
+		if got := edit(edit(Parse([]byte(text))).
+			Replace(must[*Entry](t)(ParseEntry(rule)))); string(got.Bytes) != want {
 			t.Errorf("got %q, want %q", got.Bytes, want)
 		}
 	}
@@ -127,20 +136,25 @@ func TestInvalidResultIsRefused(t *testing.T) {
 		t.Error("a rule was removed whose anchor another one needs, want an error")
 	}
 	_, err := d.With(must[*Entry](t)(ParseEntry(first)))
-	if _, invalid := errors.AsType[Mistakes](err); !invalid {
+	if _, invalid := errors.AsType[ValidationErrors](err); !invalid {
 		t.Errorf("a second rule with one name gives %v, want its mistake", err)
 	}
 }
 
 func TestEntries(t *testing.T) {
 	const want = `{name: b, match: {group: "a b", type: fetch}, do: {rate_per_member: 1/60}}`
-	for _, text := range []string{want, "- " + want, "rules:\n- " + want, "name: b # c\nmatch:\n  group: a b\n  type: fetch\ndo: {rate_per_member: 1/60}\n"} {
+	for _, text := range []string{want, "- " + want, "rules:\n- " + want,
+		"name: b # c\nmatch:\n  group: a b\n  type: fetch\ndo: {rate_per_member: 1/60}\n"} {
 		if got := must[*Entry](t)(ParseEntry(text)).YAML(); got != want {
 			t.Errorf("%q becomes %s, want %s", text, got, want)
 		}
 	}
+
 	for text, want := range map[string]string{
-		"": "empty", "go-slowly": "not one rule", "[" + first + "," + second + "]": "not one rule", "{name: a": "not valid YAML",
+		"":                               "empty",
+		"go-slowly":                      "not one rule",
+		"[" + first + "," + second + "]": "not one rule",
+		"{name: a":                       "not valid YAML",
 		"{name: a, match: {group: g, type: fetch}, do: {rate: 3}}": "do.rate: unknown key",
 	} {
 		if _, err := ParseEntry(text); err == nil || !strings.Contains(err.Error(), want) {
@@ -152,15 +166,26 @@ func TestEntries(t *testing.T) {
 func TestNamesOfPauses(t *testing.T) {
 	long := strings.Repeat("g", 200)
 	names := map[string]bool{}
-	for _, p := range []Pause{{Group: "a"}, {Group: "a", Pod: "b"}, {Group: "a:b"}, {Group: "a_b"}, {Group: "a b"}, {Group: long}, {Group: long + "2"}, {Group: long, Pod: "b"}} {
+	for _, p := range []Pause{
+		{Group: "a"},
+		{Group: "a", Pod: "b"},
+		{Group: "a:b"},
+		{Group: "a_b"},
+		{Group: "a b"},
+		{Group: long},
+		{Group: long + "2"},
+		{Group: long, Pod: "b"},
+	} {
 		e := must[*Entry](t)(p.Entry())
-		if read, added := PauseOf(&e.Rule); !added || read != p || names[e.Name] {
-			t.Errorf("%+v has the name %s, and is read as %+v; want a name of its own, and the same pause", p, e.Name, read)
+		if read, added := PauseFromRule(&e.Rule); !added || read != p || names[e.Name] {
+			t.Errorf("%+v has the name %s, and is read as %+v; want a name of its own, and the same pause",
+				p, e.Name, read)
 		}
 		names[e.Name] = true
 	}
+
 	own := must[*Entry](t)(ParseEntry(`{name: pause-a, match: {group: a, type: fetch}, do: {pause: true}}`))
-	if _, added := PauseOf(&own.Rule); added {
+	if _, added := PauseFromRule(&own.Rule); added {
 		t.Error("a user's rule counts as one of the command, want it left alone")
 	}
 }

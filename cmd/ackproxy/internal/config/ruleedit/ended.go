@@ -15,17 +15,18 @@ const endedHeader = `# ackproxy keeps the pauses and limits that its commands ha
 rules:
 `
 
-// WithEnded returns the record of ended rules, plus each ending rule that causes slow start. It returns nil if none does. Of
-// two rules with one name, the first stays. A broken record is replaced, since no proxy can use it.
+// WithEnded returns the record of ended rules, plus each ending rule that causes slow start. It returns nil if none
+// does. Of two rules with one name, the first stays. A broken record is replaced, since no proxy can use it.
 func WithEnded(record []byte, ending []*rules.Rule) (*Document, error) {
 	var names, lines []string
 	add := func(r *rules.Rule, ended time.Time) {
 		causesSlowStart := r.HoldsBacklog() && rules.IsRecentEnd(ended)
 		if causesSlowStart && !slices.Contains(names, r.Name) && len(lines) < rules.MaxEnded {
 			names = append(names, r.Name)
-			lines = append(lines, endedLine(r, ended))
+			lines = append(lines, formatEndedRule(r, ended))
 		}
 	}
+
 	now := time.Now().UTC()
 	for _, r := range ending {
 		if r.Expired() {
@@ -34,6 +35,7 @@ func WithEnded(record []byte, ending []*rules.Rule) (*Document, error) {
 			add(r, now)
 		}
 	}
+
 	if lines == nil {
 		return nil, nil
 	}
@@ -45,10 +47,13 @@ func WithEnded(record []byte, ending []*rules.Rule) (*Document, error) {
 	return Parse([]byte(endedHeader + strings.Join(lines, "")))
 }
 
-func endedLine(r *rules.Rule, ended time.Time) string {
+func formatEndedRule(r *rules.Rule, ended time.Time) string {
 	m := &r.Match
-	match := "type: fetch" + condition("group", m.Group) + condition("client_id", m.ClientID) + condition("member", m.Member) +
-		condition("principal", m.Principal) + condition("source", m.Source) + condition("proxy", m.Proxy)
+	match := "type: fetch" + formatMatchCondition("group", m.Group) + formatMatchCondition("client_id", m.ClientID) +
+		formatMatchCondition("member", m.Member) +
+		formatMatchCondition("principal", m.Principal) + formatMatchCondition("source", m.Source) +
+		formatMatchCondition("proxy", m.Proxy)
+
 	var do string
 	switch {
 	case r.Do.Pause:
@@ -60,13 +65,16 @@ func endedLine(r *rules.Rule, ended time.Time) string {
 	default:
 		do = "fit_lock: true"
 	}
+
 	if r.Do.Ease != nil {
 		do += fmt.Sprintf(", ease: %t", *r.Do.Ease)
 	}
-	return fmt.Sprintf("  - {name: %q, match: {%s}, do: {%s}, until: %s}\n", r.Name, match, do, ended.Format(time.RFC3339Nano))
+
+	return fmt.Sprintf("  - {name: %q, match: {%s}, do: {%s}, until: %s}\n",
+		r.Name, match, do, ended.Format(time.RFC3339Nano))
 }
 
-func condition[T any](key string, values []T) string {
+func formatMatchCondition[T any](key string, values []T) string {
 	if values == nil {
 		return ""
 	}

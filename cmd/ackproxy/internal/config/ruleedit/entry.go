@@ -35,6 +35,7 @@ func ParseEntry(text string) (*Entry, error) {
 	if node.Kind != yaml.MappingNode {
 		return nil, errors.New("it is not one rule (write '{name: …, match: {…}, do: {…}}' in quotes, and each further rule as an argument of its own)")
 	}
+
 	e := &Entry{node: node}
 	const key = "rules[0]"
 	read, m := rules.Parse([]byte("rules: [" + e.YAML() + "]"))
@@ -42,9 +43,11 @@ func ParseEntry(text string) (*Entry, error) {
 	for _, mistake := range m.All {
 		problems = append(problems, strings.TrimLeft(strings.TrimPrefix(mistake.Error(), key), ".: "))
 	}
+
 	if problems != nil {
 		return nil, errors.New(strings.Join(problems, "; "))
 	}
+
 	e.Rule = read[0]
 	e.Requirements = e.Rule.Requirements(func(path string) bool { return m.Written(key + "." + path) })
 	return e, nil
@@ -55,7 +58,7 @@ var plainScalar = regexp.MustCompile(`^\w([\w./+-]|:\w)*$`)
 
 // YAML returns the rule as one line.
 func (e *Entry) YAML() string {
-	return oneLine(e.node, func(n *yaml.Node) string {
+	return formatOnOneLine(e.node, func(n *yaml.Node) string {
 		switch {
 		case n.Tag == "!!null":
 			return "null"
@@ -66,8 +69,8 @@ func (e *Entry) YAML() string {
 	})
 }
 
-func (e *Entry) json() string {
-	return oneLine(e.node, func(n *yaml.Node) string {
+func (e *Entry) formatJSON() string {
+	return formatOnOneLine(e.node, func(n *yaml.Node) string {
 		if n.Tag != "!!str" && json.Valid([]byte(n.Value)) {
 			return n.Value
 		}
@@ -76,21 +79,23 @@ func (e *Entry) json() string {
 	})
 }
 
-func oneLine(n *yaml.Node, scalar func(*yaml.Node) string) string {
+func formatOnOneLine(n *yaml.Node, scalar func(*yaml.Node) string) string {
 	var parts []string
 	switch n.Kind {
 	case yaml.AliasNode:
-		return oneLine(n.Alias, scalar)
+		return formatOnOneLine(n.Alias, scalar)
 	case yaml.SequenceNode:
 		for _, item := range n.Content {
-			parts = append(parts, oneLine(item, scalar))
+			parts = append(parts, formatOnOneLine(item, scalar))
 		}
 		return "[" + strings.Join(parts, ", ") + "]"
 	case yaml.MappingNode:
 		for i := 0; i+1 < len(n.Content); i += 2 {
-			parts = append(parts, fmt.Sprintf("%s: %s", oneLine(n.Content[i], scalar), oneLine(n.Content[i+1], scalar)))
+			parts = append(parts,
+				fmt.Sprintf("%s: %s", formatOnOneLine(n.Content[i], scalar), formatOnOneLine(n.Content[i+1], scalar)))
 		}
 		return "{" + strings.Join(parts, ", ") + "}"
 	}
+
 	return scalar(n)
 }

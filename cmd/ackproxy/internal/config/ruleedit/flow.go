@@ -6,8 +6,8 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// flow is a list in brackets, in YAML or JSON.
-type flow struct {
+// flowList is a list in brackets, in YAML or JSON.
+type flowList struct {
 	text  string
 	open  int // the offset after the opening bracket
 	items []flowItem
@@ -18,13 +18,14 @@ type flowItem struct {
 	comma      int // the offset of the comma after the item; 0 if it has none
 }
 
-// findFlow finds the ends of the items, which the parser does not tell.
-func findFlow(text string, items *yaml.Node) (f flow, found bool) {
-	at := offsetOf(text, items)
+// findFlowList finds the ends of the items, which the parser does not tell.
+func findFlowList(text string, items *yaml.Node) (f flowList, found bool) {
+	at := nodeOffset(text, items)
 	if at < 0 || !strings.Contains(text[at:], "[") {
 		return f, false
 	}
-	f = flow{text: text, open: at + strings.IndexByte(text[at:], '[') + 1}
+
+	f = flowList{text: text, open: at + strings.IndexByte(text[at:], '[') + 1}
 	depth := 0
 	previous := byte('[')
 	for at = f.open; at < len(text); at++ {
@@ -47,20 +48,23 @@ func findFlow(text string, items *yaml.Node) (f flow, found bool) {
 		case c == ']' || c == '}':
 			depth--
 		case (c == '"' || c == '\'') && strings.IndexByte("[{,:", previous) >= 0:
-			at = closingQuote(text, at)
+			at = closingQuoteIndex(text, at)
 		}
+
 		if len(f.items) == 0 || f.items[len(f.items)-1].comma > 0 {
 			f.items = append(f.items, flowItem{start: start})
 		}
+
 		f.items[len(f.items)-1].end = at + 1
 		previous = c
 	}
+
 	return f, false
 }
 
 func isSpace(c byte) bool { return c == ' ' || c == '\t' || c == '\r' || c == '\n' }
 
-func closingQuote(text string, open int) int {
+func closingQuoteIndex(text string, open int) int {
 	quote := text[open]
 	for at := open + 1; at < len(text); at++ {
 		isEscape := quote == '"' && text[at] == '\\'
@@ -75,29 +79,30 @@ func closingQuote(text string, open int) int {
 }
 
 // hasOwnLines reports whether an item shares its lines with nothing but its comma and a comment.
-func (f flow) hasOwnLines(item flowItem) bool {
+func (f flowList) hasOwnLines(item flowItem) bool {
 	before := f.text[lineStart(f.text, item.start):item.start]
 	after := strings.TrimSpace(f.text[item.end:lineEnd(f.text, item.end)])
 	hasItsComma := item.comma == 0 || strings.HasPrefix(after, ",")
 	return strings.TrimSpace(before) == "" && hasItsComma && !hasContent(strings.TrimPrefix(after, ","))
 }
 
-func (f flow) spell(e *Entry) string {
+func (f flowList) formatEntry(e *Entry) string {
 	if isJSON(f.text) {
-		return e.json()
+		return e.formatJSON()
 	}
 	return e.YAML()
 }
 
-func (f flow) replace(i int, e *Entry) string {
-	return f.text[:f.items[i].start] + f.spell(e) + f.text[f.items[i].end:]
+func (f flowList) withRuleReplaced(i int, e *Entry) string {
+	return f.text[:f.items[i].start] + f.formatEntry(e) + f.text[f.items[i].end:]
 }
 
-func (f flow) with(e *Entry) string {
-	rule := f.spell(e)
+func (f flowList) withRule(e *Entry) string {
+	rule := f.formatEntry(e)
 	if len(f.items) == 0 {
 		return f.text[:f.open] + rule + f.text[f.open:]
 	}
+
 	last := f.items[len(f.items)-1]
 	indent := indentOf(f.text[lineStart(f.text, last.start):])
 	switch {
@@ -109,12 +114,13 @@ func (f flow) with(e *Entry) string {
 	return withLineAfter(f.text[:last.end]+","+f.text[last.end:], last.end, indent+rule)
 }
 
-func (f flow) without(i int) string {
+func (f flowList) withoutRule(i int) string {
 	item := f.items[i]
 	commaBefore := 0
 	if i > 0 {
 		commaBefore = f.items[i-1].comma
 	}
+
 	var text string
 	switch {
 	case f.hasOwnLines(item):
@@ -126,6 +132,7 @@ func (f flow) without(i int) string {
 	default:
 		text = f.text[:item.start] + f.text[item.end:]
 	}
+
 	if item.comma == 0 && commaBefore > 0 { // JSON allows none behind the last item
 		return text[:commaBefore] + text[commaBefore+1:]
 	}

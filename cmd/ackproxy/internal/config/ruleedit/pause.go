@@ -12,35 +12,39 @@ import (
 	"github.com/ackproxy/ackproxy/internal/rules"
 )
 
-// PausePrefix begins the name of each rule of "ackproxy pause". Only the name tells them from the user's own, because any
-// other word would keep 0.8.0 from reading the file.
+// PausePrefix begins the name of each rule of "ackproxy pause". Only the name tells them from the user's own, because
+// any other word would keep 0.8.0 from reading the file.
 const PausePrefix = "pause:"
 
 // Pause is what "ackproxy pause" asks for.
 type Pause struct {
-	Group  string
-	Pod    string // the pod whose members are removed from the group
-	AllOut bool
-	Until  time.Time // zero: until it is resumed
-	NoEase bool
-	Note   string
+	Group            string
+	Pod              string // the pod whose members are removed from the group
+	RemoveAllMembers bool
+	Until            time.Time // zero: until it is resumed
+	NoSlowStart      bool
+	Note             string
 }
 
 var oddInName = regexp.MustCompile(`[^\w.-]`)
 
-// Name returns the rule's name. Pauses that replace each other have the same name: all pauses of a group, or of one pod in it.
+// Name returns the rule's name. Pauses that replace each other have the same name: all pauses of a group, or of one pod
+// in it.
 func (p *Pause) Name() string {
 	const readable = 40
 	parts := []string{p.Group}
 	if p.Pod != "" {
 		parts = append(parts, p.Pod)
 	}
+
 	name := PausePrefix + strings.Join(parts, ":")
 	if len(name) <= rules.MaxNameBytes && !oddInName.MatchString(p.Group+p.Pod) {
 		return name
 	}
+
 	sum := sha256.Sum256(fmt.Appendf(nil, "%q", parts))
-	return fmt.Sprintf("%s%.*s+%x", PausePrefix, readable, oddInName.ReplaceAllString(strings.Join(parts, "."), "_"), sum[:6])
+	return fmt.Sprintf("%s%.*s+%x",
+		PausePrefix, readable, oddInName.ReplaceAllString(strings.Join(parts, "."), "_"), sum[:6])
 }
 
 // CheckName refuses a name that a rule could not select by itself.
@@ -61,13 +65,14 @@ func (p *Pause) Entry() (*Entry, error) {
 	match := fmt.Sprintf("group: %q, type: fetch", p.Group)
 	do := "pause: true"
 	rest := ""
+
 	if p.Pod != "" {
 		match += fmt.Sprintf(", proxy: %q", p.Pod)
 	}
-	if p.AllOut {
+	if p.RemoveAllMembers {
 		match += `, member: "*"`
 	}
-	if p.NoEase {
+	if p.NoSlowStart {
 		do += ", ease: false"
 	}
 	if !p.Until.IsZero() {
@@ -76,15 +81,24 @@ func (p *Pause) Entry() (*Entry, error) {
 	if p.Note != "" {
 		rest += fmt.Sprintf(", note: %q", p.Note)
 	}
+
 	return ParseEntry(fmt.Sprintf("{name: %q, match: {%s}, do: {%s}%s}", p.Name(), match, do, rest))
 }
 
-// PauseOf returns what a rule asks for, if "ackproxy pause" has added it.
-func PauseOf(r *rules.Rule) (p Pause, added bool) {
+// PauseFromRule returns what a rule asks for, if "ackproxy pause" has added it.
+func PauseFromRule(r *rules.Rule) (p Pause, added bool) {
 	if !r.Do.Pause || len(r.Match.Group) != 1 || len(r.Match.Proxy) > 1 {
 		return p, false
 	}
-	p = Pause{Group: string(r.Match.Group[0]), AllOut: r.Match.Member != nil, Until: r.Until.UTC(), NoEase: r.Do.Ease != nil && !*r.Do.Ease, Note: r.Note}
+
+	p = Pause{
+		Group:            string(r.Match.Group[0]),
+		RemoveAllMembers: r.Match.Member != nil,
+		Until:            r.Until.UTC(),
+		NoSlowStart:      r.Do.Ease != nil && !*r.Do.Ease,
+		Note:             r.Note,
+	}
+
 	if len(r.Match.Proxy) == 1 {
 		p.Pod = string(r.Match.Proxy[0])
 	}

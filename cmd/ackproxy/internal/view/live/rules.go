@@ -169,4 +169,4 @@ func proxiesInLog(r *findings.Report, group string) map[string]bool {
 }
 
 // someProxies names the first proxies, and counts the others.
-func someProxies(names []string) string { return term.Few(names, 3) }
+func someProxies(names []string) string { return term.JoinFirst(names, 3) }

@@ -34,7 +34,7 @@ func Needs(f *findings.Finding) string {
 	if len(f.NoRulesFile) == 0 {
 		return ""
 	}
-	return "This command needs a rules file, which is missing on " + term.Few(f.NoRulesFile, 3) +
+	return "This command needs a rules file, which is missing on " + term.JoinFirst(f.NoRulesFile, 3) +
 		`. Write "rules: []" or the inline rules into a file, and restart with --rules FILE; a pod needs the annotation ackproxy.io/rules.`
 }
 

@@ -21,7 +21,7 @@ import (
 // eventWriter turns complete lines of the audit log into one readable line for each event.
 type eventWriter struct {
 	w       io.Writer
-	look    term.Look
+	look    term.Theme
 	columns int  // width of the terminal; 0 means that lines are not cut
 	group   bool // whether to show the group
 	Proxy   bool // whether to show the proxy
@@ -37,7 +37,7 @@ type eventWriter struct {
 
 // NewEventWriter returns a writer to w, which can be a terminal. group says whether to show the group.
 func NewEventWriter(w io.Writer, group bool) *eventWriter {
-	return &eventWriter{w: w, look: term.LookOf(term.IsTerminal(w), os.Getenv), columns: term.Columns(w), group: group, widths: [4]int{8, 8, 10, 9}}
+	return &eventWriter{w: w, look: term.DetectTheme(term.IsTerminal(w), os.Getenv), columns: term.Columns(w), group: group, widths: [4]int{8, 8, 10, 9}}
 }
 
 // widest limits the width of a column. Longer text shifts only its own line.

@@ -15,8 +15,8 @@ import (
 func TestTailOnTerminals(t *testing.T) {
 	for _, color := range []bool{true, false} {
 		var out bytes.Buffer
-		w := &eventWriter{w: &out, look: term.Look{Color: color, Glyphs: term.ASCII}, columns: 80, group: true}
-		if n, err := io.WriteString(w, clitest.Trouble(t)); err != nil || n != len(clitest.Trouble(t)) {
+		w := &eventWriter{w: &out, look: term.Theme{Color: color, Glyphs: term.ASCII}, columns: 80, group: true}
+		if n, err := io.WriteString(w, clitest.TroubleLog(t)); err != nil || n != len(clitest.TroubleLog(t)) {
 			t.Fatalf("write: got %d bytes and error %v, want all bytes", n, err)
 		}
 		if strings.Contains(out.String(), "\x1b") != color || !strings.Contains(out.String(), "INVALID_RECORD_STATE") || strings.Contains(out.String(), "30.6 s") {

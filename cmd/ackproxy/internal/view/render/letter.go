@@ -16,7 +16,7 @@ import (
 // PrintStory writes a story as text. cluster has the flags with which "ackproxy dlq" reaches its dead letter. If they are
 // nil, the command names the broker that the proxy has used.
 func PrintStory(w io.Writer, s *story.Story, cluster []string) error {
-	t := &teller{of: s, look: term.LookOf(term.IsTerminal(w), os.Getenv), columns: term.Columns(w), cluster: cluster}
+	t := &teller{of: s, look: term.DetectTheme(term.IsTerminal(w), os.Getenv), columns: term.Columns(w), cluster: cluster}
 	_, err := io.WriteString(w, t.story())
 	return err
 }

@@ -28,7 +28,7 @@ func (o *offsets) add(first, last event.Offset) {
 }
 
 // format lists the offsets, or counts them if the list would be long.
-func (o *offsets) format(look term.Look) string {
+func (o *offsets) format(look term.Theme) string {
 	const maxSpans = 3
 	if len(o.spans) > maxSpans {
 		return fmt.Sprintf("%d records from %d", o.records, o.spans[0].First)

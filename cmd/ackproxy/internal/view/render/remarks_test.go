@@ -37,7 +37,7 @@ func TestEventsSayWhatHappened(t *testing.T) {
 		var out bytes.Buffer
 		p := logtest.Sidecar("a")
 		p.Line(c[0], 0, strings.TrimSuffix(c[1], ","))
-		io.WriteString(&eventWriter{w: &out, look: term.Look{Glyphs: term.ASCII}}, p.Written()[0])
+		io.WriteString(&eventWriter{w: &out, look: term.Theme{Glyphs: term.ASCII}}, p.Written()[0])
 		if got := strings.Join(strings.Fields(out.String())[2:], " "); got != c[2] {
 			t.Errorf("%s\nwant %s", got, c[2])
 		}

@@ -17,7 +17,7 @@ import (
 // teller writes one story as text.
 type teller struct {
 	of      *story.Story
-	look    term.Look
+	look    term.Theme
 	columns int // width of the terminal; 0 means no line breaks
 	text    strings.Builder
 	day     string         // date of the previous row

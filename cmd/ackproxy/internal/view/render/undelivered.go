@@ -68,7 +68,7 @@ var reasonHeadlines = map[story.Reason]string{
 // be empty.
 func PrintUndelivered(w io.Writer, u *story.Undelivered, command string) error {
 	const maxLacks = 5
-	t := &teller{look: term.LookOf(term.IsTerminal(w), os.Getenv), columns: term.Columns(w)}
+	t := &teller{look: term.DetectTheme(term.IsTerminal(w), os.Getenv), columns: term.Columns(w)}
 	r := &u.Record
 	t.limits(u.Limits(), u.Log.Proxies())
 	t.text.WriteString(t.look.Paint(term.Bold, fmt.Sprintf("%s/%d/%d", term.Visible(cmp.Or(r.Topic, r.TopicID)), r.Partition, r.Offset)))

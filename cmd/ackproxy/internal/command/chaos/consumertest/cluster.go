@@ -415,7 +415,7 @@ func queryDeliveryLimit(ctx context.Context, cl *kgo.Client, group string) int {
 
 // proxyConfig returns the settings of a proxy for these brokers. The consumer authenticates with its own credentials.
 func (t *testCluster) proxyConfig(audit io.Writer) config.Config {
-	c := app.Embedded(t.brokers, audit)
+	c := app.EmbeddedConfig(t.brokers, audit)
 	c.Upstream.TLS = t.upstream.TLS
 	return c
 }
