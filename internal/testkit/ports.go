@@ -59,7 +59,8 @@ func reserve(n int) (*reservation, error) {
 	var err error
 	for range 200 {
 		r := &reservation{first: firstPort + rand.IntN(lastPort-firstPort-n)}
-		if err = r.claim(n); err == nil {
+		err = r.claim(n)
+		if err == nil {
 			return r, nil
 		}
 		r.release()

@@ -113,7 +113,8 @@ func (d Delivery) RenewAt(at float64, verdict string) {
 
 // Lapse adds the end of the lease.
 func (d *Delivery) Lapse(at float64, reason string) {
-	typ, rest := event.TypeLeaseLapsed, ""
+	typ := event.TypeLeaseLapsed
+	rest := ""
 	if d.Count >= d.limit() && reason != event.ReasonRedelivered && reason != event.ReasonLeaderChanged {
 		typ = event.TypePresumedArchived
 		rest = fmt.Sprintf(`,"assumed_limit":%d`, d.limit())

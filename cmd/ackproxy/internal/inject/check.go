@@ -19,7 +19,8 @@ var (
 // check refuses pods that could not start, or that would bypass ackproxy. Its texts are the same as in ackproxy-check
 // in the chart. addresses are those that the application had.
 func (p *pod) check(addresses []string) error {
-	upstream, taken := last(p.upstreams()), p.declaredPorts()
+	upstream := last(p.upstreams())
+	taken := p.declaredPorts()
 	lacksAddress := upstream == nil && !strings.Contains(p.said("config"), "upstream:")
 	switch {
 	case lacksAddress && p.others.candidates != nil:
@@ -110,7 +111,8 @@ var annotationNames = []string{
 
 // severalOrigins reports whether containers get Kafka's address in different ways, of which one hides the value.
 func (p *pod) severalOrigins() bool {
-	origins, hidden := map[string]bool{}, false
+	origins := map[string]bool{}
+	hidden := false
 	for _, c := range p.clients {
 		if e := p.entry(c); e != nil {
 			origins[fmt.Sprint(e)] = true

@@ -57,7 +57,8 @@ const maxReferenced = 4 << 10
 // resolve returns the value of the last valueFrom that has one.
 func (p *pod) resolve(valueFroms ...object) (v variable) {
 	for _, from := range valueFroms {
-		configMap, secret := child(from, "configMapKeyRef"), child(from, "secretKeyRef")
+		configMap := child(from, "configMapKeyRef")
+		secret := child(from, "secretKeyRef")
 		data, visible := p.data(configMap, secret)
 		if value, found := data[text(configMap, "key")+text(secret, "key")]; found {
 			v = variable{value: value, certain: true}

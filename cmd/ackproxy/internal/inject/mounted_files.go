@@ -35,7 +35,8 @@ func (p *pod) mountedFileWarnings() []string {
 func (p *pod) volumeFiles(volume object) map[string]string {
 	files := map[string]string{}
 	for _, source := range append(objects(child(volume, "projected")["sources"]), volume) {
-		configMap, secret := child(source, "configMap"), child(source, "secret")
+		configMap := child(source, "configMap")
+		secret := child(source, "secret")
 		items := slices.Concat(objects(configMap["items"]), objects(secret["items"]))
 		if name := text(secret, "secretName"); name != "" {
 			secret = object{"name": name}

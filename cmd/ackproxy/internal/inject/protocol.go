@@ -55,7 +55,8 @@ func (p *pod) protocols(c object) map[string]string {
 			names = append(names, text(from, "prefix")+key)
 		}
 	}
-	all, said := map[string]string{}, p.said("protocol")
+	all := map[string]string{}
+	said := p.said("protocol")
 	for _, name := range names {
 		if _, seen := all[name]; !seen && p.isProtocol(name) {
 			all[name] = said

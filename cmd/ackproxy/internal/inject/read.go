@@ -60,14 +60,20 @@ func read(manifest []byte) ([]document, error) {
 }
 
 func split(text []byte) (documents []document) {
-	if documents = splitJSON(text); documents != nil {
+	documents = splitJSON(text)
+	if documents != nil {
 		return documents
 	}
-	start, end, first, number := 0, 0, 1, 1
+	start := 0
+	end := 0
+	first := 1
+	number := 1
 	for line := range bytes.Lines(text) {
-		if number++; bytes.HasPrefix(line, []byte("---")) && len(documents) <= maxDocuments && separator.Match(line) {
+		number++
+		if bytes.HasPrefix(line, []byte("---")) && len(documents) <= maxDocuments && separator.Match(line) {
 			documents = append(documents, document{text: text[start:end], separator: line, line: first})
-			start, first = end+len(line), number
+			start = end + len(line)
+			first = number
 		}
 		end += len(line)
 	}
@@ -80,7 +86,8 @@ func splitJSON(text []byte) []document {
 	if !bytes.HasPrefix(bytes.TrimSpace(text), []byte("{")) || json.Valid(text) {
 		return nil
 	}
-	documents, line := []document{{separator: []byte("---\n")}}, 1
+	documents := []document{{separator: []byte("---\n")}}
+	line := 1
 	for stream := json.NewDecoder(bytes.NewReader(text)); stream.More() && len(documents) <= maxDocuments; {
 		start := stream.InputOffset()
 		if stream.Decode(&struct{}{}) != nil {

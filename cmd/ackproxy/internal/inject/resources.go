@@ -35,7 +35,8 @@ func thousandths(quantity string) *big.Rat {
 
 // exceeds reports whether both texts are quantities, and the first is greater.
 func exceeds(a, b string) bool {
-	first, second := thousandths(a), thousandths(b)
+	first := thousandths(a)
+	second := thousandths(b)
 	return first != nil && second != nil && first.Cmp(second) > 0
 }
 
@@ -64,7 +65,8 @@ func (p *pod) podHas(name string) bool {
 // annotation follows the other.
 func (p *pod) setResources() {
 	for _, name := range resourceNames {
-		request, limit := p.said(name+"-request"), p.said(name+"-limit")
+		request := p.said(name + "-request")
+		limit := p.said(name + "-limit")
 		if p.podHas(name) {
 			request = cmp.Or(request, noQuantity)
 			if resource(p.spec, "limits", name) != "" {

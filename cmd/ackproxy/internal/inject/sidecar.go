@@ -138,7 +138,8 @@ var (
 )
 
 func (p *pod) addTLS() {
-	ca, cert := caForm.FindStringSubmatch(p.said("ca")), clientCertForm.FindStringSubmatch(p.said("client-cert"))
+	ca := caForm.FindStringSubmatch(p.said("ca"))
+	cert := clientCertForm.FindStringSubmatch(p.said("client-cert"))
 	if ca != nil || cert != nil || p.speaksTLS() {
 		p.set(tlsVariable, "true")
 	}

@@ -22,7 +22,8 @@ func (d *document) write(want any) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	root, got := tree.Content[0], d.value
+	root := tree.Content[0]
+	got := d.value
 	style := layout{indent: 2, compact: true, json: json.Valid(d.text)}
 	style.prepare(root, false)
 	for range 3 {
@@ -101,14 +102,18 @@ func patch(n *yaml.Node, before, after any) *yaml.Node {
 	} else if !slices.ContainsFunc(out.Content, func(c *yaml.Node) bool { return c.Content != nil && c.Style&yaml.FlowStyle == 0 }) {
 		out.Style = source.Style & yaml.FlowStyle
 	}
-	out.HeadComment, out.LineComment, out.FootComment = n.HeadComment, n.LineComment, n.FootComment
+	out.HeadComment = n.HeadComment
+	out.LineComment = n.LineComment
+	out.FootComment = n.FootComment
 	return out
 }
 
 func patchPairs(pairs []*yaml.Node, before, after object) (out []*yaml.Node) {
-	written, removed := map[string]bool{}, []string{}
+	written := map[string]bool{}
+	removed := []string{}
 	for i := 0; i < len(pairs); i += 2 {
-		key, value := pairs[i], pairs[i+1]
+		key := pairs[i]
+		value := pairs[i+1]
 		_, had := before[key.Value]
 		want, stays := after[key.Value]
 		switch {
@@ -162,11 +167,13 @@ func patchItems(items []*yaml.Node, before, after []any) (out []*yaml.Node) {
 	}
 	for i, want := range after {
 		for len(before) > len(after)-i && !stays(before[0]) {
-			items, before = items[1:], before[1:]
+			items = items[1:]
+			before = before[1:]
 		}
 		if len(before) > 0 && (len(before) >= len(after)-i || equal(name(before[0]), name(want))) {
 			out = append(out, patch(items[0], before[0], want))
-			items, before = items[1:], before[1:]
+			items = items[1:]
+			before = before[1:]
 		} else {
 			out = append(out, build(want))
 		}
@@ -186,7 +193,9 @@ func relink(n *yaml.Node, anchors map[string]anchor) *yaml.Node {
 		} else {
 			out, anchors[source.Anchor] = *source, anchor{source, &out}
 		}
-		out.HeadComment, out.LineComment, out.FootComment = n.HeadComment, n.LineComment, n.FootComment
+		out.HeadComment = n.HeadComment
+		out.LineComment = n.LineComment
+		out.FootComment = n.FootComment
 	}
 	out.Content = slices.Clone(out.Content)
 	for i, c := range out.Content {
@@ -194,7 +203,8 @@ func relink(n *yaml.Node, anchors map[string]anchor) *yaml.Node {
 	}
 	if len(out.Content) > 0 && out.Style&yaml.FlowStyle == 0 && out.LineComment != "" { // a block has no line of its own
 		first := out.Content[0]
-		first.HeadComment, out.LineComment = strings.TrimSpace(out.LineComment+"\n"+first.HeadComment), ""
+		first.HeadComment = strings.TrimSpace(out.LineComment + "\n" + first.HeadComment)
+		out.LineComment = ""
 	}
 	return &out
 }
@@ -220,7 +230,8 @@ func build(v any) *yaml.Node {
 			n.Content = append(n.Content, build(item))
 		}
 	case string:
-		if n.Value = v; !plain.MatchString(v) || word.MatchString(v) {
+		n.Value = v
+		if !plain.MatchString(v) || word.MatchString(v) {
 			n.Style = yaml.DoubleQuotedStyle
 		}
 	case nil:

@@ -67,7 +67,8 @@ func (p *Page) Collect(out chan<- prometheus.Metric) {
 		return
 	}
 	collectHeldBack(out, report.Limits, p.monitor.roster())
-	s, up := p.monitor.summary(), int64(0)
+	s := p.monitor.summary()
+	up := int64(0)
 	if s.Complete() {
 		up = 1
 	}

@@ -186,7 +186,8 @@ func (m *monitor) release(p partition, first, last event.Offset, ended func(hold
 	held := m.held[p]
 	before := len(held)
 	maps.DeleteFunc(held, func(offset int64, h holder) bool { return int64(first) <= offset && offset <= int64(last) && ended(h) })
-	if m.nHeld -= before - len(held); before > 0 && len(held) == 0 {
+	m.nHeld -= before - len(held)
+	if before > 0 && len(held) == 0 {
 		delete(m.held, p)
 	}
 }
@@ -264,7 +265,8 @@ func (m *monitor) notes() (all []live.Note) {
 	longSilent := slices.DeleteFunc(s.silent, func(n live.Note) bool { return n.Time >= covered })
 	for _, notes := range [][]live.Note{s.orphans, longSilent} {
 		slices.SortFunc(notes, func(a, b live.Note) int { return cmp.Or(cmp.Compare(b.Time, a.Time), cmp.Compare(a.Text, b.Text)) })
-		if all = append(all, notes[:min(len(notes), maxNotes)]...); len(notes) > maxNotes {
+		all = append(all, notes[:min(len(notes), maxNotes)]...)
+		if len(notes) > maxNotes {
 			all = append(all, live.Note{Kind: notes[0].Kind, Text: fmt.Sprintf("There are %d more like these", len(notes)-maxNotes)})
 		}
 	}

@@ -92,7 +92,8 @@ func NewPage(topic *kafkalog.Topic, warn source.Warn) *Page {
 }
 
 func (p *Page) about() live.About {
-	n, noun := p.monitor.summary().alive, "proxies"
+	n := p.monitor.summary().alive
+	noun := "proxies"
 	if n == 1 {
 		noun = "proxy"
 	}

@@ -62,7 +62,8 @@ func (m *model) acquire(w *window, e *story.Event, by *member) {
 				r.First = marker + 1
 			}
 		}
-		if n += m.apply(w, e, by, story.Latest.Acquire, int64(r.First), int64(r.Last)); r.Count > 1 {
+		n += m.apply(w, e, by, story.Latest.Acquire, int64(r.First), int64(r.Last))
+		if r.Count > 1 {
 			w.recent.at(e.At()).Again += n
 			m.count(w, e, by, again, n)
 		}

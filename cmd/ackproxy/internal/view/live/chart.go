@@ -137,7 +137,8 @@ func whomOf(l *findings.FetchLimit) string {
 
 // limitsInForce returns the words for the most severe limit of each group.
 func limitsInForce(r *findings.Report) map[string]string {
-	words, kinds := map[string]string{}, map[string]int{}
+	words := map[string]string{}
+	kinds := map[string]int{}
 	for i := range r.Limits {
 		l := &r.Limits[i]
 		worst, has := kinds[l.Group]

@@ -21,7 +21,8 @@ type checksView struct {
 
 // checksFor returns the check results for the groups that a viewer sees, and for the worst of those that have no members. topics are sorted by group.
 func checksFor(topics []findings.Topic, shown groupsView, filter string) []checksView {
-	listed, others := []checksView{}, []checksView{}
+	listed := []checksView{}
+	others := []checksView{}
 	for len(topics) > 0 {
 		group := topics[0].Group
 		n := slices.IndexFunc(topics, func(t findings.Topic) bool { return t.Group != group })

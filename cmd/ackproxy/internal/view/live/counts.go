@@ -44,7 +44,8 @@ func (r *rates) at(t time.Time) *[counted]int64 {
 func (r *rates) reach(t time.Time) {
 	now := t.UnixNano() / int64(step)
 	if r.began == 0 {
-		r.began, r.last = now, now
+		r.began = now
+		r.last = now
 	}
 	r.last = max(r.last, now-int64(len(r.counts)))
 	for r.last < now {

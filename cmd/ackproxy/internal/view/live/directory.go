@@ -27,7 +27,8 @@ type directoryRow struct {
 func (m *model) directory(s *survey, q *query) directoryView {
 	found := m.searchGroups(s, strings.ToLower(q.filter))
 	v := directoryView{Total: len(found), Rows: []directoryRow{}}
-	calm, limits := 0, limitsInForce(m.analysis.latest)
+	calm := 0
+	limits := limitsInForce(m.analysis.latest)
 	add := func(g *triage.Group) {
 		matches := found[g.Group]
 		delete(found, g.Group)

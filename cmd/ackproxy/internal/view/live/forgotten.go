@@ -40,6 +40,8 @@ func (w *window) noticeReset(e *story.Event, offset int64) {
 		after = after.Add(micros.FromDuration(story.MaxSkew))
 	}
 	if d, _ := event.Find(e.Lease.Ranges, offset); d.Count == 1 && micros.FromTime(e.At()) > after {
-		w.forgotten, w.runs, w.size = forgotten{}, nil, 0
+		w.forgotten = forgotten{}
+		w.runs = nil
+		w.size = 0
 	}
 }

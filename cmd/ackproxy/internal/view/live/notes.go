@@ -87,11 +87,14 @@ func (all notes) add(n Note, at time.Time) {
 		old = &n
 		all[key] = old
 	} else {
-		old.Lost, old.Records = old.Lost+n.Lost, old.Records+n.Records
-		if old.Groups = slices.Compact(slices.Sorted(slices.Values(append(old.Groups, n.Groups...)))); len(old.Groups) > maxNotes {
+		old.Lost = old.Lost + n.Lost
+		old.Records = old.Records + n.Records
+		old.Groups = slices.Compact(slices.Sorted(slices.Values(append(old.Groups, n.Groups...))))
+		if len(old.Groups) > maxNotes {
 			old.Groups = old.Groups[:maxNotes]
 		}
-		old.Error, old.Partition = n.Error, n.Partition
+		old.Error = n.Error
+		old.Partition = n.Partition
 		if old.Client != n.Client {
 			old.Client = ""
 		}

@@ -74,7 +74,8 @@ func (m *model) rulesView(all *roster.Roster, group string) rulesView {
 	v := rulesView{LoneProxy: all.Basis == roster.FromProxy}
 	stated, unknown := statusesFor(all, m.analysis.latest, group)
 	var keys []string
-	lists, proxies := map[string]ruleList{}, map[string][]string{}
+	lists := map[string]ruleList{}
+	proxies := map[string][]string{}
 	for _, p := range stated {
 		key := fmt.Sprintf("%#v", p.Status.Rules)
 		if proxies[key] == nil {

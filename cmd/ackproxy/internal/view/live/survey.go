@@ -29,7 +29,8 @@ func (m *model) surveyed(now time.Time) *survey {
 		by.holding = holding{}
 	}
 	for _, w := range m.windows.Values() {
-		if m.look(w); lateLock(w.ends, w.lock, now) {
+		m.look(w)
+		if lateLock(w.ends, w.lock, now) {
 			m.survey.late[w.group]++
 		}
 	}
@@ -73,7 +74,8 @@ func (m *model) people(members []*member, now time.Time) {
 	m.survey.groups = m.groupViews(members, now)
 	for _, by := range members {
 		if lateLock(by.first, by.lock, now) {
-			partition, offset := by.in.partition, by.at
+			partition := by.in.partition
+			offset := by.at
 			m.survey.locks = append(m.survey.locks, Note{Kind: "lock_ending", Client: by.client, Records: by.held, Until: by.first.UnixMilli(),
 				Group: by.group, Topic: by.in.topic, Partition: &partition, Offset: &offset})
 		}

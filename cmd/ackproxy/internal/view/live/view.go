@@ -74,7 +74,8 @@ func (v runsView) MarshalJSON() ([]byte, error) {
 	b := append(make([]byte, 0, 2+60*len(v.runs)), '[')
 	for i := 0; i < len(v.runs); i++ {
 		r := &v.runs[i]
-		result, last := r.Result(v.in), r.last
+		result := r.Result(v.in)
+		last := r.last
 		state := result.State
 		if i > 0 {
 			b = append(b, ',')
@@ -207,7 +208,8 @@ func (v *viewer) slow(parts map[string]any, m *model, now time.Time, cfg *Config
 	visible := survey{groups: slices.DeleteFunc(slices.Clone(s.groups), func(g groupView) bool { return v.hides(g.Group) })}
 	groups := visible.groupsFor(v.filter, m.analysis.troubled...)
 	topics := slices.DeleteFunc(slices.Clone(report.Topics), func(t findings.Topic) bool { return v.hides(t.Group) })
-	proxies, about := cfg.roster(), cfg.About()
+	proxies := cfg.roster()
+	about := cfg.About()
 	about.Program = string(cfg.Target.Program)
 	about.LacksFile = cfg.Sink != "" && !slices.Contains(cfg.Target.Flags, "--rules")
 	summary := summaryOf(report, v.group, v.feed.unread(now, cfg) != "")
@@ -331,7 +333,9 @@ func (w *window) matches(text string, in *story.Scope) bool {
 
 // score returns the sort value of a window. High values come first.
 func (w *window) score(by string, now time.Time, blocked bool) float64 {
-	sum, used := w.recent.sum(now), 0.0 // part of the oldest lock that has passed
+	// part of the oldest lock that has passed
+	sum := w.recent.sum(now)
+	used := 0.0
 	if w.ends > 0 && w.lock > 0 {
 		used = 1 - float64(w.ends.UnixMilli()-now.UnixMilli())/float64(w.lock)
 	}

@@ -59,7 +59,8 @@ func (w *window) edit(first, last int64, change func(run) delivery) {
 	})
 	i = max(0, i-1) // the neighbours may now be equal
 	w.spare = w.spare[:0]
-	next, j := first, i
+	next := first
+	j := i
 	for ; j < len(w.runs); j++ {
 		r := w.runs[j]
 		if r.first > last {
@@ -169,7 +170,9 @@ func (r *recent) at(t time.Time) *tally {
 func (r *recent) sum(now time.Time) (all tally) {
 	r.at(now)
 	for _, c := range r.counts {
-		all.Lapsed, all.Refused, all.Again = all.Lapsed+c.Lapsed, all.Refused+c.Refused, all.Again+c.Again
+		all.Lapsed = all.Lapsed + c.Lapsed
+		all.Refused = all.Refused + c.Refused
+		all.Again = all.Again + c.Again
 	}
 	return all
 }

@@ -104,9 +104,11 @@ func (w *eventWriter) event(e *story.Event) {
 	case "share.lease_lapsed", "share.presumed_archived":
 		w.lapse(e, &t)
 	case event.TypeDeadLetter:
-		t.what, t.style = "kept", term.Yellow
+		t.what = "kept"
+		t.style = term.Yellow
 		if len(e.DeadLetters) > 0 && e.DeadLetters[0].State == event.LetterLost { // a line has one report
-			t.what, t.style = "lost", term.Alarm
+			t.what = "lost"
+			t.style = term.Alarm
 		}
 		w.deadLetters(e, &t)
 	case event.TypeRequests:
@@ -136,13 +138,15 @@ func (w *eventWriter) line(at time.Time, t *told) {
 		when = at.Local().Format("15:04:05.000")
 	}
 	w.buf.WriteString(w.look.Paint(term.Dim, when))
-	used, gap := len(when), 0
+	used := len(when)
+	gap := 0
 	for i, c := range []remark{{term.Plain, t.who}, {t.style, t.what}, {term.Plain, t.where}, {term.Plain, t.offsets}} {
 		n := utf8.RuneCountInString(c.text)
 		w.widths[i] = max(w.widths[i], min(n, widest))
 		if n > 0 {
 			w.buf.WriteString(strings.Repeat(" ", gap+2) + w.look.Paint(c.style, c.text))
-			used, gap = used+gap+2+n, max(0, w.widths[i]-n)
+			used = used + gap + 2 + n
+			gap = max(0, w.widths[i]-n)
 		} else {
 			gap += 2 + w.widths[i]
 		}
@@ -164,12 +168,15 @@ func (w *eventWriter) acquire(e *story.Event, t *told) {
 	if len(e.Lease.Ranges) == 0 {
 		return
 	}
-	low, high := e.Lease.Ranges[0].Count, 0
+	low := e.Lease.Ranges[0].Count
+	high := 0
 	for _, r := range e.Lease.Ranges {
-		low, high = min(low, r.Count), max(high, r.Count)
+		low = min(low, r.Count)
+		high = max(high, r.Count)
 	}
 	t.offsets = w.delivered(e.Lease.Ranges)
-	text, style := fmt.Sprintf("delivery %d", high), term.Plain
+	text := fmt.Sprintf("delivery %d", high)
+	style := term.Plain
 	if low < high {
 		text = fmt.Sprintf("deliveries %d to %d", low, high)
 	}
@@ -192,7 +199,8 @@ func (w *eventWriter) ack(e *story.Event, t *told) {
 		}
 		i := slices.IndexFunc(runs, func(o *run) bool { return o.kind == r.Type })
 		if i < 0 {
-			i, runs = len(runs), append(runs, &run{kind: r.Type})
+			i = len(runs)
+			runs = append(runs, &run{kind: r.Type})
 		}
 		runs[i].add(r.First, r.Last)
 	}
@@ -207,7 +215,8 @@ func (w *eventWriter) ack(e *story.Event, t *told) {
 	for i, r := range runs {
 		style, kind := said[r.kind].style, term.Visible(r.kind)
 		if kind == "" {
-			style, kind = term.Alarm, "malformed"
+			style = term.Alarm
+			kind = "malformed"
 		}
 		if i == 0 {
 			t.what, t.style, t.offsets = kind, style, r.format(w.look)
@@ -267,9 +276,11 @@ func (w *eventWriter) verdict(e *story.Event, t *told) {
 }
 
 func (w *eventWriter) lapse(e *story.Event, t *told) {
-	t.what, t.style = "lapsed", term.Red
+	t.what = "lapsed"
+	t.style = term.Red
 	if e.Type == "share.presumed_archived" {
-		t.what, t.style = "given up", term.Alarm
+		t.what = "given up"
+		t.style = term.Alarm
 		if source := e.Lease.LimitSource; source == "" || source == event.LimitAssumed {
 			t.add(term.Yellow, fmt.Sprintf("if the limit is %d (assumed)", e.Lease.AssumedLimit))
 		}
@@ -286,10 +297,12 @@ func (w *eventWriter) requests(e *story.Event, t *told) {
 	if r == nil {
 		return
 	}
-	t.what, t.style = "idle", term.Dim
+	t.what = "idle"
+	t.style = term.Dim
 	answer := "no records"
 	if r.ErrorCode != 0 {
-		t.what, t.style = "refused", term.Alarm
+		t.what = "refused"
+		t.style = term.Alarm
 		answer = cmp.Or(term.Visible(r.ErrorName), fmt.Sprint("error ", r.ErrorCode))
 	}
 	t.add(t.style, fmt.Sprintf("%s for %d %s", answer, r.Count, term.Visible(r.API)))
@@ -303,7 +316,8 @@ func (w *eventWriter) requests(e *story.Event, t *told) {
 
 // control writes an event about the log itself.
 func (w *eventWriter) control(e *story.Event, t *told) {
-	t.who, t.style = "ackproxy", term.Dim
+	t.who = "ackproxy"
+	t.style = term.Dim
 	if e.Control == nil {
 		return
 	}

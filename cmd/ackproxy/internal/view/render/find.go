@@ -39,7 +39,8 @@ func Find(src source.Source, record source.Record) (*Findings, error) {
 	}
 	f.Damaged = len(lines) - len(f.Events)
 	for _, s := range search.Streams() {
-		if f.Log.Streams = append(f.Log.Streams, story.Stream(s)); s.To.After(f.Log.End) {
+		f.Log.Streams = append(f.Log.Streams, story.Stream(s))
+		if s.To.After(f.Log.End) {
 			f.Log.End = s.To
 		}
 	}

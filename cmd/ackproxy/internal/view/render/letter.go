@@ -23,7 +23,8 @@ func PrintStory(w io.Writer, s *story.Story, cluster []string) error {
 
 // letterCommand writes the command that finds the dead letter of the story.
 func (t *teller) letterCommand() {
-	s, r := t.of, &t.of.Record
+	s := t.of
+	r := &t.of.Record
 	args := t.cluster
 	if args == nil && !suggest.ViaKubectl() {
 		args = []string{"-c", "FILE"}

@@ -73,7 +73,8 @@ func (w *eventWriter) changes(e *story.Event, t *told) {
 // deadLetters adds which records have dead letters. Those without their payload come first.
 func (w *eventWriter) deadLetters(e *story.Event, t *told) {
 	for i := range e.DeadLetters {
-		l, all := &e.DeadLetters[i], offsets{}
+		l := &e.DeadLetters[i]
+		all := offsets{}
 		for _, r := range l.Ranges {
 			all.add(r.First, r.Last)
 		}

@@ -62,7 +62,10 @@ func rosterRow(p *roster.Proxy, name string, now time.Time) RosterRow {
 	differs := func(in roster.Aspect) bool {
 		return slices.ContainsFunc(p.Differs, func(d roster.Difference) bool { return d.In == in })
 	}
-	rules, paused, plugins, letters := notKnown, notKnown, notKnown, notKnown
+	rules := notKnown
+	paused := notKnown
+	plugins := notKnown
+	letters := notKnown
 	if s := p.Status; s != nil {
 		rules = rulesText(s.Rules)
 		paused = pausesText(s)
@@ -70,7 +73,9 @@ func rosterRow(p *roster.Proxy, name string, now time.Time) RosterRow {
 		letters = lettersText(s.Letters, s.StrandedSpools, now)
 	}
 	if p.State == roster.Stopped {
-		rules, paused, plugins = "-", "-", "-"
+		rules = "-"
+		paused = "-"
+		plugins = "-"
 	}
 	if left, known := p.DeadLettersAtStop(); known {
 		letters = lettersText(left, p.StrandedSpools(), now)

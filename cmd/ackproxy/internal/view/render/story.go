@@ -78,7 +78,8 @@ func (t *teller) sentence(from int, s term.Style, lead, rest string) {
 
 // story returns the whole story: the state, what happened, what comes next, and what the log lacks.
 func (t *teller) story() string {
-	s, r := t.of, &t.of.Record
+	s := t.of
+	r := &t.of.Record
 	topic := r.Topic
 	if topic == "" {
 		topic = r.TopicID
@@ -133,7 +134,8 @@ func span(l coverage.Gap) string {
 
 // summary returns the story in one sentence.
 func summary(s *story.Story) string {
-	first, last := s.Events[0].At(), s.Events[len(s.Events)-1].At()
+	first := s.Events[0].At()
+	last := s.Events[len(s.Events)-1].At()
 	n := len(s.Deliveries)
 	times := fmt.Sprintf("Delivered %d times", n)
 	if s.Last.Count > n {
@@ -192,7 +194,8 @@ func comesAfter(step *story.Step, d, next *story.Delivery) bool {
 
 // delivery writes which member received the record.
 func (t *teller) delivery(d *story.Delivery) {
-	lead, rest := "Delivered", " to "+who(d.To)
+	lead := "Delivered"
+	rest := " to " + who(d.To)
 	if d.Count > 0 {
 		lead = fmt.Sprintf("Delivery %d", d.Count)
 	}
