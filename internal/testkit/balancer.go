@@ -41,12 +41,19 @@ func BalancerWithDeadBrokers(t testing.TB, broker string, secure *tls.Config, wa
 	})
 }
 
-func startBalancer(t testing.TB, broker string, secure *tls.Config, way HangUp, nextIsDead func() bool) (address string) {
+func startBalancer(
+	t testing.TB,
+	broker string,
+	secure *tls.Config,
+	way HangUp,
+	nextIsDead func() bool,
+) (address string) {
 	t.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	t.Cleanup(func() { listener.Close() })
 	go func() {
 		for {
@@ -58,14 +65,14 @@ func startBalancer(t testing.TB, broker string, secure *tls.Config, way HangUp, 
 			if nextIsDead() {
 				now = way
 			}
-			go balance(client, broker, secure, now)
+			go forwardOrHangUp(client, broker, secure, now)
 		}
 	}()
 	return listener.Addr().String()
 }
 
-// balance serves one connection. An error only ends it, which its client sees.
-func balance(client net.Conn, address string, secure *tls.Config, way HangUp) {
+// forwardOrHangUp serves one connection. An error only ends it, which its client sees.
+func forwardOrHangUp(client net.Conn, address string, secure *tls.Config, way HangUp) {
 	defer client.Close()
 	if way == WithReset {
 		_ = client.(*net.TCPConn).SetLinger(0)
@@ -73,15 +80,18 @@ func balance(client net.Conn, address string, secure *tls.Config, way HangUp) {
 	if way == AtOnce || way == WithReset {
 		return
 	}
+
 	broker, err := net.Dial("tcp", address)
 	if err != nil {
 		return
 	}
 	defer broker.Close()
+
 	if secure != nil {
 		client = tls.Server(client, secure)
 		broker = tls.Client(broker, secure)
 	}
+
 	switch way {
 	case AfterRequest:
 		copyFrame(io.Discard, client)

@@ -17,7 +17,8 @@ func Broker(t testing.TB, options ...kfake.Opt) *kfake.Cluster {
 	return cluster
 }
 
-// NewBroker starts the embedded broker. Unless the options say otherwise, it has one node, and a new consumer group waits for no further consumers. The caller must close it.
+// NewBroker starts the embedded broker. Unless the options say otherwise, it has one node, and a new consumer group
+// waits for no further consumers. The caller must close it.
 func NewBroker(options ...kfake.Opt) (*kfake.Cluster, error) {
 	defaults := []kfake.Opt{
 		kfake.NumBrokers(1),

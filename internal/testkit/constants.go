@@ -11,35 +11,40 @@ import (
 	"testing"
 )
 
-// Constants returns the values of the string constants of a type that a package declares. A test can so find one that a table lacks.
+// Constants returns the values of the string constants of a type that a package declares. A test can so find one that a
+// table lacks.
 func Constants(t testing.TB, dir, typeName string) (values []string) {
 	t.Helper()
 	entries, err := os.ReadDir(dir)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, entry := range entries {
 		if name := entry.Name(); strings.HasSuffix(name, ".go") && !strings.HasSuffix(name, "_test.go") {
 			file, err := parser.ParseFile(token.NewFileSet(), filepath.Join(dir, name), nil, 0)
 			if err != nil {
 				t.Fatal(err)
 			}
-			values = append(values, constantsOf(file, typeName)...)
+			values = append(values, stringConstantsInFile(file, typeName)...)
 		}
 	}
+
 	if len(values) == 0 {
 		t.Fatalf("%s has no constants of the type %s", dir, typeName)
 	}
 	return values
 }
 
-// constantsOf takes all strings of a block that names the type, because one without a type can be used as that type, too.
-func constantsOf(file *ast.File, typeName string) (values []string) {
+// stringConstantsInFile takes all strings of a block that names the type, because one without a type can be used as
+// that type, too.
+func stringConstantsInFile(file *ast.File, typeName string) (values []string) {
 	for _, declaration := range file.Decls {
 		block, isBlock := declaration.(*ast.GenDecl)
 		if !isBlock || block.Tok != token.CONST {
 			continue
 		}
+
 		var texts []string
 		namesType := false
 		for node := range ast.Preorder(block) {
@@ -52,9 +57,11 @@ func constantsOf(file *ast.File, typeName string) (values []string) {
 				}
 			}
 		}
+
 		if namesType {
 			values = append(values, texts...)
 		}
 	}
+
 	return values
 }

@@ -21,7 +21,7 @@ const (
 // them before this test has ended.
 func Ports(t testing.TB, n int) int {
 	t.Helper()
-	r, err := reserve(n)
+	r, err := reservePortRange(n)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -37,16 +37,16 @@ func UnusedAddress(t testing.TB) string {
 
 // ReservePorts is like Ports, but the ports stay reserved until the process ends.
 func ReservePorts(n int) (int, error) {
-	r, err := reserve(n)
+	r, err := reservePortRange(n)
 	if err != nil {
 		return 0, err
 	}
-	kept.Store(r, true)
+	permanentReservations.Store(r, true)
 	return r.first, nil
 }
 
-// kept has the reservations of ReservePorts. The garbage collector would close their sockets.
-var kept sync.Map
+// permanentReservations has the reservations of ReservePorts. The garbage collector would close their sockets.
+var permanentReservations sync.Map
 
 // reservation holds the UDP port of the same number for each TCP port. That leaves the TCP port to any process that
 // the test starts. The kernel gives a UDP port to one socket only, and frees it even if the test is killed.
@@ -55,11 +55,11 @@ type reservation struct {
 	sockets []io.Closer
 }
 
-func reserve(n int) (*reservation, error) {
+func reservePortRange(n int) (*reservation, error) {
 	var err error
 	for range 200 {
 		r := &reservation{first: firstPort + rand.IntN(lastPort-firstPort-n)}
-		err = r.claim(n)
+		err = r.claimPorts(n)
 		if err == nil {
 			return r, nil
 		}
@@ -68,7 +68,7 @@ func reserve(n int) (*reservation, error) {
 	return nil, fmt.Errorf("no %d free ports in a row: %w", n, err)
 }
 
-func (r *reservation) claim(n int) error {
+func (r *reservation) claimPorts(n int) error {
 	for port := r.first; port < r.first+n; port++ {
 		socket, err := net.ListenUDP("udp4", &net.UDPAddr{IP: net.IPv4(127, 0, 0, 1), Port: port})
 		if err != nil {

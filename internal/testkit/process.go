@@ -7,7 +7,8 @@ import (
 	"syscall"
 )
 
-// HasExited reports whether a process has exited. On Linux that includes zombies, because a container may have no process that reaps them.
+// HasExited reports whether a process has exited. On Linux that includes zombies, because a container may have no
+// process that reaps them.
 func HasExited(pid int) bool {
 	process, err := os.FindProcess(pid)
 	if err != nil {

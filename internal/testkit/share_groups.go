@@ -19,8 +19,13 @@ func JoinShareGroups(t testing.TB, cluster *kfake.Cluster, topic string, groups 
 		t.Fatal(err)
 	}
 	defer client.Close()
+
 	for _, group := range groups {
-		join := kmsg.ShareGroupHeartbeatRequest{GroupID: group, MemberID: rand.Text(), SubscribedTopicNames: []string{topic}}
+		join := kmsg.ShareGroupHeartbeatRequest{
+			GroupID:              group,
+			MemberID:             rand.Text(),
+			SubscribedTopicNames: []string{topic},
+		}
 		response, err := join.RequestWith(t.Context(), client)
 		if err != nil || response.ErrorCode != 0 {
 			t.Fatalf("joining %s: %+v, %v", group, response, err)
@@ -28,7 +33,8 @@ func JoinShareGroups(t testing.TB, cluster *kfake.Cluster, topic string, groups 
 	}
 }
 
-// CountLagRequests returns a function that says for how many groups with a prefix the cluster was asked for the start offsets.
+// CountLagRequests returns a function that says for how many groups with a prefix the cluster was asked for the start
+// offsets.
 func CountLagRequests(cluster *kfake.Cluster) func(prefix string) int {
 	var asked sync.Map
 	cluster.ControlKey(kmsg.DescribeShareGroupOffsets.Int16(), func(request kmsg.Request) (kmsg.Response, error, bool) {
@@ -37,6 +43,7 @@ func CountLagRequests(cluster *kfake.Cluster) func(prefix string) int {
 		}
 		return nil, nil, false
 	})
+
 	return func(prefix string) (n int) {
 		for group := range asked.Range {
 			if strings.HasPrefix(group.(string), prefix) {

@@ -22,7 +22,7 @@ func TestMain(m *testing.M) {
 	if err != nil {
 		os.Exit(m.Run())
 	}
-	if (&reservation{first: port}).claim(1) != nil {
+	if (&reservation{first: port}).claimPorts(1) != nil {
 		os.Exit(3)
 	}
 }
@@ -48,11 +48,13 @@ func TestPortOfAnotherProgram(t *testing.T) {
 	if err := checkUnused(port); err != nil {
 		t.Fatal(err)
 	}
+
 	listener, err := net.Listen("tcp", fmt.Sprint("127.0.0.1:", port))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer listener.Close()
+
 	if checkUnused(port) == nil {
 		t.Error("a port with a listener counts as unused")
 	}
@@ -90,6 +92,7 @@ func TestEventuallyAllNeedsAllFactsAtOnce(t *testing.T) {
 				try.Errorf("no multiple of 3")
 			}
 		})
+
 		if calls != 6 {
 			t.Errorf("%d calls, want 6, the first without a mismatch", calls)
 		}
@@ -114,6 +117,7 @@ func TestEventuallyAllFailsWithTheLastMismatches(t *testing.T) {
 			try.Errorf("no line in call %d", calls)
 			try.Errorf("no metric")
 		})
+
 		if want := fmt.Sprintf("still after 1m0s:\nno line in call %d\nno metric", calls); test.message != want {
 			t.Errorf("the test fails with %q, want %q", test.message, want)
 		}

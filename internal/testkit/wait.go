@@ -20,7 +20,8 @@ func Eventually(t testing.TB, what string, ok func() bool) {
 // Within is like Eventually, for a condition that takes longer than Patience on a busy machine.
 func Within(t testing.TB, limit time.Duration, what string, ok func() bool) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), limit) // the test's own context has ended during its cleanup
+	// the test's own context has ended during its cleanup
+	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()
 	if err := Until(ctx, what, func(context.Context) bool { return ok() }); err != nil {
 		t.Fatal(err)
@@ -49,17 +50,21 @@ func (a *Attempt) Errorf(format string, args ...any) {
 	a.mismatches = append(a.mismatches, fmt.Sprintf(format, args...))
 }
 
-// EventuallyAll repeats check until one call notes no mismatch. After Patience it ends the test with the mismatches of the
-// last call.
+// EventuallyAll repeats check until one call notes no mismatch. After Patience it ends the test with the mismatches of
+// the last call.
 //
-// It is for a test that asserts several facts. A program sets its counters, log lines and files one after the other, and
-// even one scrape reads its metrics at different times. So a test that waits for one fact may not yet find the next.
+// It is for a test that asserts several facts. A program sets its counters, log lines and files one after the other,
+// and even one scrape reads its metrics at different times. So a test that waits for one fact may not yet find the
+// next.
 //
-// Waiting proves nothing about what must never happen. Assert that with t.Fatal in check, or with a new look afterwards.
+// Waiting proves nothing about what must never happen. Assert that with t.Fatal in check, or with a new look
+// afterwards.
 func EventuallyAll(t testing.TB, check func(*Attempt)) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), Patience) // the test's own context has ended during its cleanup
+	// the test's own context has ended during its cleanup
+	ctx, cancel := context.WithTimeout(context.Background(), Patience)
 	defer cancel()
+
 	var last Attempt
 	err := Until(ctx, "all that the test wants", func(context.Context) bool {
 		last = Attempt{}

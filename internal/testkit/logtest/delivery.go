@@ -16,19 +16,20 @@ type Delivery struct {
 	Count       int
 	Until       float64 // end of the lock
 
-	took float64 // how long the broker takes to answer
+	responseSeconds float64 // how long the broker takes to answer
 }
 
 // Deliver adds a delivery. markers are those of its offsets that have no record.
-func (m Consumer) Deliver(at float64, first, last int64, count int, markers ...int64) *Delivery {
-	d := &Delivery{Consumer: m, At: at, First: first, Last: last, Count: count, Until: at + m.lock()}
+func (c Consumer) Deliver(at float64, first, last int64, count int, markers ...int64) *Delivery {
+	d := &Delivery{Consumer: c, At: at, First: first, Last: last, Count: count, Until: at + c.lockSeconds()}
 	flagged := ""
 	if len(markers) > 0 {
 		flagged = `,"markers":` + strings.ReplaceAll(fmt.Sprint(markers), " ", ",")
 	}
-	if !m.WithoutAcquireLine {
-		m.Line(event.TypeAcquire, at, fmt.Sprintf(`"lease":{"connection":"c-6","ranges":[{"first":%d,"last":%d,"count":%d}],"records":%d%s%s,"lock_timeout_ms":%.0f}`,
-			first, last, count, last-first+1, flagged, d.limitMembers(), m.lock()*1000))
+	if !c.WithoutAcquireLine {
+		c.Line(event.TypeAcquire, at,
+			fmt.Sprintf(`"lease":{"connection":"c-6","ranges":[{"first":%d,"last":%d,"count":%d}],"records":%d%s%s,"lock_timeout_ms":%.0f}`,
+				first, last, count, last-first+1, flagged, d.deliveryLimitJSON(), c.lockSeconds()*1000))
 	}
 	return d
 }
@@ -40,23 +41,25 @@ func (d Delivery) Part(first, last int64) *Delivery {
 	return &d
 }
 
-func (d *Delivery) limitMembers() string {
-	if d.Count < 2 || d.omitsUsualLimit && d.Limit == 0 {
+func (d *Delivery) deliveryLimitJSON() string {
+	if d.Count < 2 || (d.omitsUsualLimit && d.Limit == 0) {
 		return ""
 	}
-	return fmt.Sprintf(`,"delivery_limit":%d,"limit_source":%q`, d.limit(), cmp.Or(d.LimitSource, event.LimitFromBroker))
+	return fmt.Sprintf(`,"delivery_limit":%d,"limit_source":%q`, d.deliveryLimit(),
+		cmp.Or(d.LimitSource, event.LimitFromBroker))
 }
 
-func (d *Delivery) held(at float64) string {
+func (d *Delivery) heldRangesJSON(at float64) string {
 	return fmt.Sprintf(`[{"first":%d,"last":%d,"count":%d,"acquired":%s,"held_ms":%.3f,"lock_ms":%.3f}]%s`,
-		d.First, d.Last, d.Count, d.Stamp(d.At), (at-d.At)*1000, (d.Until-d.At)*1000, d.limitMembers())
+		d.First, d.Last, d.Count, d.Stamp(d.At), (at-d.At)*1000, (d.Until-d.At)*1000, d.deliveryLimitJSON())
 }
 
 // Ack adds an acknowledgement of all records. fields are a verdict and further fields; the default is Accepted.
 func (d *Delivery) Ack(at float64, kind string, members ...string) {
-	d.ack(at, fmt.Sprintf(`"asked":[{"first":%d,"last":%d,"type":%q}],"forwarded":"same"`, d.First, d.Last, kind), members)
+	d.addAckEvent(at,
+		fmt.Sprintf(`"asked":[{"first":%d,"last":%d,"type":%q}],"forwarded":"same"`, d.First, d.Last, kind), members)
 	applied := len(members) == 0 || members[0] == Accepted
-	if d.infersEnds && kind == event.AckRelease && applied && d.Count >= d.limit() {
+	if d.infersEnds && kind == event.AckRelease && applied && d.Count >= d.deliveryLimit() {
 		d.Lapse(at, event.ReasonReleased)
 	}
 }
@@ -76,16 +79,18 @@ func (d *Delivery) AckEach(at float64, kindOf func(offset int64) string, members
 			kind = next
 		}
 	}
-	d.ack(at, `"asked":[`+strings.Join(asked, ",")+`],"forwarded":"same"`, members)
+
+	d.addAckEvent(at, `"asked":[`+strings.Join(asked, ",")+`],"forwarded":"same"`, members)
 }
 
 // Changed adds an acknowledgement whose type a policy has changed.
 func (d *Delivery) Changed(at float64, asked, sent string) {
 	const one = `[{"first":%d,"last":%d,"type":%q}]`
-	d.ack(at, fmt.Sprintf(`"asked":`+one+`,"forwarded":`+one, d.First, d.Last, asked, d.First, d.Last, sent), nil)
+	d.addAckEvent(at, fmt.Sprintf(`"asked":`+one+`,"forwarded":`+one, d.First, d.Last, asked, d.First, d.Last, sent),
+		nil)
 }
 
-func (d *Delivery) ack(at float64, types string, members []string) {
+func (d *Delivery) addAckEvent(at float64, types string, members []string) {
 	if len(members) == 0 {
 		members = []string{Accepted}
 	}
@@ -93,21 +98,23 @@ func (d *Delivery) ack(at float64, types string, members []string) {
 	if !strings.Contains(rest, `"anomalies":`) {
 		rest += `,"anomalies":[]`
 	}
-	d.line(event.TypeAck, at, d.took, fmt.Sprintf(`%s,"ack":{"mode":"not_observable","delivery":%s,%s,"records":%d,"lock_timeout_ms":%.0f},%s`,
-		d.request(at, d.First/10, false), d.held(at), types, d.Last-d.First+1, d.lock()*1000, rest))
+	d.addMemberEvent(event.TypeAck, at, d.responseSeconds,
+		fmt.Sprintf(`%s,"ack":{"mode":"not_observable","delivery":%s,%s,"records":%d,"lock_timeout_ms":%.0f},%s`,
+			d.requestJSON(at, d.First/10, false), d.heldRangesJSON(at), types, d.Last-d.First+1,
+			d.lockSeconds()*1000, rest))
 }
 
 // Renew adds a Renew for every half lock, up to a time.
 func (d *Delivery) Renew(until float64) {
-	for at := d.Until - d.lock()/2; at <= until; at += d.lock() / 2 {
+	for at := d.Until - d.lockSeconds()/2; at <= until; at += d.lockSeconds() / 2 {
 		d.Ack(at, event.AckRenew)
-		d.Until = at + d.lock()
+		d.Until = at + d.lockSeconds()
 	}
 }
 
 // RenewAt adds one Renew, for a lock that the member has kept alive so far.
 func (d Delivery) RenewAt(at float64, verdict string) {
-	d.Until = at + d.lock()/2
+	d.Until = at + d.lockSeconds()/2
 	d.Ack(at, event.AckRenew, verdict)
 }
 
@@ -115,11 +122,13 @@ func (d Delivery) RenewAt(at float64, verdict string) {
 func (d *Delivery) Lapse(at float64, reason string) {
 	typ := event.TypeLeaseLapsed
 	rest := ""
-	if d.Count >= d.limit() && reason != event.ReasonRedelivered && reason != event.ReasonLeaderChanged {
+	if d.Count >= d.deliveryLimit() && reason != event.ReasonRedelivered && reason != event.ReasonLeaderChanged {
 		typ = event.TypePresumedArchived
-		rest = fmt.Sprintf(`,"assumed_limit":%d`, d.limit())
+		rest = fmt.Sprintf(`,"assumed_limit":%d`, d.deliveryLimit())
 	}
-	d.Line(typ, at, fmt.Sprintf(`"lease":{"connection":"c-6","ranges":%s,"records":%d,"reason":%q,"confidence":"inferred"%s}`, d.held(at), d.Last-d.First+1, reason, rest))
+	d.Line(typ, at,
+		fmt.Sprintf(`"lease":{"connection":"c-6","ranges":%s,"records":%d,"reason":%q,"confidence":"inferred"%s}`,
+			d.heldRangesJSON(at), d.Last-d.First+1, reason, rest))
 }
 
 // Expire adds the event that a proxy writes two seconds after the end of a lock.
@@ -136,12 +145,13 @@ func Letters(first, last int64, reason string) string {
 	if reason != "" {
 		payload = fmt.Sprintf(`"unavailable","payload_reason":%q`, reason)
 	}
-	return fmt.Sprintf(`"dead_letters":[{"policy":"dlq","topic":"dlq.orders","state":"produced","payload":%s,"ranges":[{"first":%d,"last":%d}]}]`, payload, first, last)
+	return fmt.Sprintf(`"dead_letters":[{"policy":"dlq","topic":"dlq.orders","state":"produced","payload":%s,"ranges":[{"first":%d,"last":%d}]}]`,
+		payload, first, last)
 }
 
 // AnsweredAfter returns a copy whose acknowledgements take the broker so many seconds.
 func (d *Delivery) AnsweredAfter(seconds float64) *Delivery {
 	slow := *d
-	slow.took = seconds
+	slow.responseSeconds = seconds
 	return &slow
 }

@@ -22,25 +22,30 @@ type ReportedLimit struct {
 	from          float64
 }
 
-// Limited adds the event of a limit for each minute between two times. terms has the fields of "limit" but for the group.
-func (m Consumer) Limited(from, to float64, reason, terms string) ReportedLimit {
-	l := ReportedLimit{m, reason, terms, from}
+// Limited adds the event of a limit for each minute between two times. terms has the fields of "limit" but for the
+// group.
+func (c Consumer) Limited(from, to float64, reason, terms string) ReportedLimit {
+	l := ReportedLimit{Consumer: c, reason: reason, terms: terms, from: from}
 	for at := from; at <= to; at += 60 {
-		l.report(at, event.KindLimited, "", "")
+		l.addLimitEvent(at, event.KindLimited, "", "")
 	}
 	return l
 }
 
 // End adds the end of the limit.
-func (l ReportedLimit) End(at float64) { l.report(at, event.KindLimitEnded, `,"to":`+l.Stamp(at), "") }
+func (l ReportedLimit) End(at float64) {
+	l.addLimitEvent(at, event.KindLimitEnded, `,"to":`+l.Stamp(at), "")
+}
 
 // EndAtStop adds the end that a proxy writes when it stops.
 func (l ReportedLimit) EndAtStop(at float64) {
-	l.report(at, event.KindLimitEnded, `,"to":`+l.Stamp(at), `,"at_stop":true`)
+	l.addLimitEvent(at, event.KindLimitEnded, `,"to":`+l.Stamp(at), `,"at_stop":true`)
 	l.Control(at, `"kind":"stop"`)
 }
 
-func (l ReportedLimit) report(at float64, kind, inControl, inLimit string) {
-	l.Control(at, fmt.Sprintf(`"kind":%q,"reason":%q,"from":%s%s,"limit":{"group":%s,%s%s,"fetches":%.0f},"members":[{"member_id":%s,"client_id":%s}]`,
-		kind, l.reason, l.Stamp(l.from), inControl, quote(l.Group), l.terms, inLimit, 1+2*(at-l.from), quote(l.ID), quote(l.Client)))
+func (l ReportedLimit) addLimitEvent(at float64, kind, inControl, inLimit string) {
+	l.Control(at,
+		fmt.Sprintf(`"kind":%q,"reason":%q,"from":%s%s,"limit":{"group":%s,%s%s,"fetches":%.0f},"members":[{"member_id":%s,"client_id":%s}]`,
+			kind, l.reason, l.Stamp(l.from), inControl, jsonString(l.Group), l.terms, inLimit, 1+2*(at-l.from),
+			jsonString(l.ID), jsonString(l.Client)))
 }

@@ -1,8 +1,8 @@
 // Package logtest builds audit logs for tests and benchmarks. Its lines have all fields that a proxy writes, and so
 // their size.
 //
-// A test scripts what the Consumers of a Log do, with times in seconds since Start. A Proxy writes many lines by a clock
-// of its own, and a Run adds start, digests and stop to those.
+// A test scripts what the Consumers of a Log do, with times in seconds since Start. A Proxy writes many lines by a
+// clock of its own, and a Run adds start, digests and stop to those.
 package logtest
 
 import (
@@ -51,57 +51,66 @@ type Log struct {
 
 	omitsUsualLimit bool   // as older releases do
 	infersEnds      bool   // a Release at the limit is followed by the event that presumes the record archived
-	run             string // the end of the streams' ids; "1" if it is empty
+	runID           string // the end of the streams' ids; "1" if it is empty
 
-	lines   []line
-	numbers map[string]uint64 // of the last line in To, by proxy
-	buffer  []byte
-	actors  map[Consumer]string // for speed
+	events   []pendingEvent
+	lastSeqs map[string]uint64 // of the last line in To, by proxy
+	buffer   []byte
+	actors   map[Consumer]string // for speed
 }
 
-type line struct {
-	at      float64
-	proxy   string
-	typ     string
-	members string // those after "stream"
+type pendingEvent struct {
+	at     float64
+	proxy  string
+	typ    string
+	fields string // those after "stream"
 }
 
-func (l *Log) lock() float64 { return cmp.Or(l.Lock, 10) }
+func (l *Log) lockSeconds() float64 { return cmp.Or(l.Lock, 10) }
 
-func (l *Log) limit() int { return cmp.Or(l.Limit, Limit) }
+func (l *Log) deliveryLimit() int { return cmp.Or(l.Limit, Limit) }
 
 // Stamp returns a time by the log's clock, as JSON.
-func (l *Log) Stamp(at float64) string { return stamp(Time(at + l.Skew)) }
+func (l *Log) Stamp(at float64) string { return jsonTimestamp(Time(at + l.Skew)) }
 
-func stamp(t time.Time) string { return t.UTC().Format(`"2006-01-02T15:04:05.000000Z"`) }
+func jsonTimestamp(t time.Time) string { return t.UTC().Format(`"2006-01-02T15:04:05.000000Z"`) }
 
-func quote(text string) string {
+func jsonString(text string) string {
 	b, _ := json.Marshal(text) // a string always has a form
 	return string(b)
 }
 
-// add adds an event. took is the time from a request, which was sent at the time at, to its response.
-func (l *Log) add(proxy, typ string, at, took float64, rest string) {
+// addEvent adds an event. took is the time from a request, which was sent at the time at, to its response.
+func (l *Log) addEvent(proxy, typ string, at, took float64, rest string) {
 	when := `"event":` + l.Stamp(at)
 	if typ == event.TypeAck || typ == event.TypeSession {
 		when = fmt.Sprintf(`"request":%s,"reply":%s,"took_ms":%.3f`, l.Stamp(at), l.Stamp(at+took), took*1000)
 	}
-	one := line{at + took + l.Skew, proxy, typ, `,"time":{` + when + `},"proxy":{"instance":"` + proxy + `","version":"` + cmp.Or(l.Version, "test") + `","listener":"broker-1"},` + rest}
+
+	one := pendingEvent{
+		at:    at + took + l.Skew,
+		proxy: proxy,
+		typ:   typ,
+		fields: `,"time":{` + when + `},"proxy":{"instance":"` + proxy + `","version":"` + cmp.Or(l.Version, "test") +
+			`","listener":"broker-1"},` + rest,
+	}
+
 	if l.To == nil {
-		l.lines = append(l.lines, one)
+		l.events = append(l.events, one)
 		return
 	}
-	if l.numbers == nil {
-		l.numbers = map[string]uint64{}
+	if l.lastSeqs == nil {
+		l.lastSeqs = map[string]uint64{}
 	}
-	l.numbers[proxy]++
-	l.buffer = l.appendLine(l.buffer[:0], one, l.numbers[proxy])
+
+	l.lastSeqs[proxy]++
+	l.buffer = l.appendLine(l.buffer[:0], one, l.lastSeqs[proxy])
 	l.To.Write(l.buffer) // the reader reports what it lacks
 }
 
-func (l *Log) appendLine(dst []byte, one line, seq uint64) []byte {
-	dst = appendHeader(dst, one.typ, Time(one.at), one.proxy+"/"+cmp.Or(l.run, "1"), seq)
-	return append(append(dst, one.members...), "}\n"...)
+func (l *Log) appendLine(dst []byte, one pendingEvent, seq uint64) []byte {
+	dst = appendHeader(dst, one.typ, Time(one.at), one.proxy+"/"+cmp.Or(l.runID, "1"), seq)
+	return append(append(dst, one.fields...), "}\n"...)
 }
 
 // appendHeader appends the start of an event, up to its number. Readers take the time of writing from the id.
@@ -110,19 +119,20 @@ func appendHeader(dst []byte, typ string, written time.Time, stream string, seq 
 	for i := range millis {
 		millis[i] = "0123456789ABCDEFGHJKMNPQRSTVWXYZ"[written.UnixMilli()>>(45-5*i)&31]
 	}
-	return fmt.Appendf(dst, `{"v":1,"type":"%s","id":"%s%016X","stream":{"id":"%s","seq":%d}`, typ, millis[:], seq, stream, seq)
+	return fmt.Appendf(dst, `{"v":1,"type":"%s","id":"%s%016X","stream":{"id":"%s","seq":%d}`, typ, millis[:],
+		seq, stream, seq)
 }
 
 // Lines returns the lines in the order of time, each with its newline.
 func (l *Log) Lines() []string {
-	slices.SortStableFunc(l.lines, func(a, b line) int { return cmp.Compare(a.at, b.at) })
+	slices.SortStableFunc(l.events, func(a, b pendingEvent) int { return cmp.Compare(a.at, b.at) })
 	return l.Written()
 }
 
 // Written is like Lines, but keeps the order in which the lines were added.
 func (l *Log) Written() (all []string) {
 	numbers := map[string]uint64{}
-	for _, one := range l.lines {
+	for _, one := range l.events {
 		numbers[one.proxy]++
 		all = append(all, string(l.appendLine(nil, one, numbers[one.proxy])))
 	}
@@ -134,5 +144,5 @@ func (l *Log) String() string { return strings.Join(l.Lines(), "") }
 
 // Control adds a control event with these fields.
 func (l *Log) Control(proxy string, at float64, members string) {
-	l.add(proxy, event.TypeControl, at, 0, `"control":{`+members+`}`)
+	l.addEvent(proxy, event.TypeControl, at, 0, `"control":{`+members+`}`)
 }

@@ -8,24 +8,24 @@ import (
 
 // Long has logs in which something happens n times to the offset 0, once a second.
 var Long = map[string]func(n int) []string{
-	"renewals":    func(n int) []string { return renewals(n, func(int) bool { return false }) },
-	"one refusal": func(n int) []string { return renewals(n, func(i int) bool { return i == n/2 }) },
-	"alternation": func(n int) []string { return renewals(n, func(i int) bool { return i%2 == 1 }) },
+	"renewals":    func(n int) []string { return buildRenewalLog(n, func(int) bool { return false }) },
+	"one refusal": func(n int) []string { return buildRenewalLog(n, func(i int) bool { return i == n/2 }) },
+	"alternation": func(n int) []string { return buildRenewalLog(n, func(i int) bool { return i%2 == 1 }) },
 	"deliveries": func(n int) []string { // the group is reset again and again
-		return repeat(n, func(p *Consumer, i int) {
+		return buildRepeatedLog(n, func(p *Consumer, i int) {
 			p.Deliver(float64(i), 0, 0, i%4+1).Ack(float64(i)+0.5, event.AckRelease, Accepted)
 		})
 	},
 	"one count": func(n int) []string {
-		return repeat(n, func(p *Consumer, i int) {
+		return buildRepeatedLog(n, func(p *Consumer, i int) {
 			p.Deliver(float64(i), 0, 0, 1).Lapse(float64(i)+0.5, event.ReasonLeaderChanged)
 		})
 	},
 	"no ends": func(n int) []string {
-		return repeat(n, func(p *Consumer, i int) { p.Deliver(float64(i), 0, 0, i+1) })
+		return buildRepeatedLog(n, func(p *Consumer, i int) { p.Deliver(float64(i), 0, 0, i+1) })
 	},
 	"late responses": func(n int) []string { // each delivery seems to belong before all earlier ones
-		return repeat(n, func(p *Consumer, i int) { p.Deliver(float64(i)/float64(n), 0, 0, (n-i)%30_000+1) })
+		return buildRepeatedLog(n, func(p *Consumer, i int) { p.Deliver(float64(i)/float64(n), 0, 0, (n-i)%30_000+1) })
 	},
 	"many proxies": func(n int) []string {
 		var lines []string
@@ -38,7 +38,7 @@ var Long = map[string]func(n int) []string{
 	},
 }
 
-func repeat(n int, write func(p *Consumer, i int)) []string {
+func buildRepeatedLog(n int, write func(p *Consumer, i int)) []string {
 	p := Sidecar("a")
 	for i := range n {
 		write(p, i)
@@ -46,7 +46,7 @@ func repeat(n int, write func(p *Consumer, i int)) []string {
 	return p.Written()
 }
 
-func renewals(n int, refused func(i int) bool) []string {
+func buildRenewalLog(n int, refused func(i int) bool) []string {
 	p := Sidecar("a")
 	d := p.Deliver(0, 0, 0, 1)
 	for i := 1; i <= n; i++ {

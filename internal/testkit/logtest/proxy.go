@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// Proxy writes the lines of one sidecar with one member. Times and durations vary as they do in real lines, so that they
-// compress no better. A copy goes on from the same line.
+// Proxy writes the lines of one sidecar with one member. Times and durations vary as they do in real lines, so that
+// they compress no better. A copy goes on from the same line.
 type Proxy struct {
 	Name, Group, Topic string
 	Partition          int32
@@ -19,16 +19,16 @@ type Proxy struct {
 	seq uint64
 }
 
-func (p *Proxy) run() string { return fmt.Sprintf("%08x", 0x0a1b2c3d+p.Restarts) }
+func (p *Proxy) runID() string { return fmt.Sprintf("%08x", 0x0a1b2c3d+p.Restarts) }
 
 // Stream returns the id of the proxy's stream.
-func (p *Proxy) Stream() string { return p.Name + "/" + p.run() }
+func (p *Proxy) Stream() string { return p.Name + "/" + p.runID() }
 
 // TopicID returns the id of the topic.
 func (p *Proxy) TopicID() string { return TopicID(p.Topic) }
 
-// advance moves the clock on by less than maxStep, and returns the new time in seconds since Start.
-func (p *Proxy) advance(most time.Duration) float64 {
+// advanceClock moves the clock on by less than maxStep, and returns the new time in seconds since Start.
+func (p *Proxy) advanceClock(most time.Duration) float64 {
 	if p.Now.IsZero() {
 		p.Now = time.Now()
 	}
@@ -39,28 +39,28 @@ func (p *Proxy) advance(most time.Duration) float64 {
 // appendLines appends what script lets the member do.
 func (p *Proxy) appendLines(dst []byte, script func(Consumer)) []byte {
 	lines := bytes.NewBuffer(dst)
-	log := Log{Lock: 30, To: lines, run: p.run(), numbers: map[string]uint64{p.Name: p.seq}}
+	log := Log{Lock: 30, To: lines, runID: p.runID(), lastSeqs: map[string]uint64{p.Name: p.seq}}
 	m := log.Member(p.Name)
 	m.Group = p.Group
 	m.Topic = p.Topic
 	m.Partition = int(p.Partition)
 	m.WithoutTopicName = p.Unnamed
 	script(m)
-	p.seq = log.numbers[p.Name]
+	p.seq = log.lastSeqs[p.Name]
 	return lines.Bytes()
 }
 
 // Acquire appends the event for a delivery.
 func (p *Proxy) Acquire(dst []byte, first, last int64, count int) []byte {
-	return p.appendLines(dst, func(m Consumer) { m.Deliver(p.advance(time.Millisecond), first, last, count) })
+	return p.appendLines(dst, func(m Consumer) { m.Deliver(p.advanceClock(time.Millisecond), first, last, count) })
 }
 
 // Settle appends the lines for a delivery, and for an acknowledgement of this type that the broker accepts.
 func (p *Proxy) Settle(dst []byte, first, last int64, count int, typ string) []byte {
 	return p.appendLines(dst, func(m Consumer) {
-		d := m.Deliver(p.advance(time.Millisecond), first, last, count)
-		requested := p.advance(70 * time.Millisecond)
-		d.took = p.advance(9*time.Millisecond) - requested
+		d := m.Deliver(p.advanceClock(time.Millisecond), first, last, count)
+		requested := p.advanceClock(70 * time.Millisecond)
+		d.responseSeconds = p.advanceClock(9*time.Millisecond) - requested
 		d.Ack(requested, typ)
 	})
 }

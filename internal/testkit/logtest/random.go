@@ -18,6 +18,7 @@ func Random(seed uint64, batches int) (l *Log, truth map[string]map[int64]bool) 
 			truth[kind][offset] = true
 		}
 	}
+
 	var deliver func(at float64, first, last int64, count int)
 	deliver = func(at float64, first, last int64, count int) {
 		whole := l.Member(fmt.Sprint("pod-", rng.IntN(3))).Deliver(at, first, last, count)
@@ -51,6 +52,7 @@ func Random(seed uint64, batches int) (l *Log, truth map[string]map[int64]bool) 
 				d.Ack(at+1, "accept")
 				continue
 			}
+
 			if count == Limit {
 				mark("lost", d)
 			} else {
@@ -58,6 +60,7 @@ func Random(seed uint64, batches int) (l *Log, truth map[string]map[int64]bool) 
 			}
 		}
 	}
+
 	for i := range int64(batches) {
 		deliver(float64(i)+rng.Float64(), 10*i, 10*i+9, 1)
 	}
@@ -66,7 +69,8 @@ func Random(seed uint64, batches int) (l *Log, truth map[string]map[int64]bool) 
 
 // Damaged returns a short log in which some numbers are absurd. For an odd seed, its lines are shuffled.
 func Damaged(seed uint64) []byte {
-	odd := []string{"0", "-1", "1", "7", "17", "255", "256", "65536", "4294967295", "9223372036854775806", "9223372036854775807", "null"}
+	odd := []string{"0", "-1", "1", "7", "17", "255", "256", "65536", "4294967295", "9223372036854775806",
+		"9223372036854775807", "null"}
 	numbers := regexp.MustCompile(`"(first|last|count|seq|lock_ms|lock_timeout_ms|delivery_limit)":[\d.]+`)
 	rng := rand.New(rand.NewPCG(seed, 3))
 	l, _ := Random(seed, 5)

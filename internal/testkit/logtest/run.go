@@ -11,7 +11,8 @@ import (
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
-// Run is a Proxy whose log has a start, digests and a stop. Its clock is Proxy.Now, so a test can write days in a moment.
+// Run is a Proxy whose log has a start, digests and a stop. Its clock is Proxy.Now, so a test can write days in a
+// moment.
 type Run struct {
 	Proxy
 	Key ed25519.PrivateKey // may be nil
@@ -26,7 +27,7 @@ type Run struct {
 // Seq returns the number of the last line.
 func (r *Run) Seq() uint64 { return r.seq }
 
-func (r *Run) write(lines []byte) {
+func (r *Run) appendAndHash(lines []byte) {
 	r.Lines = append(r.Lines, lines...)
 	for line := range bytes.Lines(lines) {
 		sum := sha256.Sum256(line[:len(line)-1])
@@ -39,40 +40,45 @@ func (r *Run) nextHeader(typ string) []byte {
 	return appendHeader(nil, typ, r.Now, r.Stream(), r.seq)
 }
 
-func (r *Run) openControl(kind, members string) []byte {
-	r.advance(time.Millisecond)
-	return fmt.Appendf(r.nextHeader(event.TypeControl), `,"time":{"event":%s},"proxy":{"instance":%q,"version":"test"},"control":{"kind":%q%s`,
-		stamp(r.Now), r.Name, kind, members)
+func (r *Run) beginControlEvent(kind, members string) []byte {
+	r.advanceClock(time.Millisecond)
+	return fmt.Appendf(r.nextHeader(event.TypeControl),
+		`,"time":{"event":%s},"proxy":{"instance":%q,"version":"test"},"control":{"kind":%q%s`,
+		jsonTimestamp(r.Now), r.Name, kind, members)
 }
 
 // Control writes a control event. fields is empty, or JSON fields that each follow a comma.
 func (r *Run) Control(kind, members string) {
-	r.write(append(r.openControl(kind, members), "}}\n"...))
+	r.appendAndHash(append(r.beginControlEvent(kind, members), "}}\n"...))
 }
 
-// Start writes the start line. previous is the run before it in the same sink, or nil. If that has not stopped, Start also
-// writes its last digest.
+// Start writes the start line. previous is the run before it in the same sink, or nil. If that has not stopped, Start
+// also writes its last digest.
 func (r *Run) Start(sink string, previous *Run) {
 	members := fmt.Sprintf(`,"sinks":[%q],"digest_every_ms":60000`, sink)
 	if previous == nil {
 		r.Control("start", members)
 		return
 	}
+
 	crashed := len(previous.hashes) > 0
 	ended := "stopped"
 	if crashed {
 		ended = "cut_off"
 	}
-	r.Control("start", members+fmt.Sprintf(`,"previous":[{"sink":%q,"ended":%q,"stream":%q,"seq":%d}]`, sink, ended, previous.Stream(), previous.seq))
+
+	r.Control("start", members+fmt.Sprintf(`,"previous":[{"sink":%q,"ended":%q,"stream":%q,"seq":%d}]`, sink, ended,
+		previous.Stream(), previous.seq))
 	if crashed {
-		r.write(auditdigest.Append(r.openControl("digest", ""), previous.Stream(), previous.digested+1, previous.hashes, r.Key))
+		r.appendAndHash(auditdigest.Append(r.beginControlEvent("digest", ""), previous.Stream(), previous.digested+1,
+			previous.hashes, r.Key))
 	}
 }
 
 // Work writes the two lines of each of n fetches.
 func (r *Run) Work(n int) {
 	for range n {
-		r.write(r.Settle(nil, r.offset, r.offset+9, 1, "accept"))
+		r.appendAndHash(r.Settle(nil, r.offset, r.offset+9, 1, "accept"))
 		r.offset += 10
 		if r.seq-r.digested >= 1000 {
 			r.Digest()
@@ -82,12 +88,14 @@ func (r *Run) Work(n int) {
 
 // Late writes the event of an acknowledgement that was requested at an earlier time.
 func (r *Run) Late(requested time.Time) {
-	r.advance(time.Millisecond)
+	r.advanceClock(time.Millisecond)
 	m := new(Log).Member(r.Name)
 	m.Group = r.Group
 	m.Topic = r.Topic
-	r.write(fmt.Appendf(r.nextHeader(event.TypeAck), `,"time":{"request":%s,"reply":null},"proxy":{"instance":%q,"version":"test"},%s`+
-		`"ack":{"delivery":[],"asked":[{"first":7,"last":7,"type":"reject"}]},"verdict":{"state":"unknown"}}`+"\n", stamp(requested), r.Name, m.actorAndTarget()))
+	r.appendAndHash(fmt.Appendf(r.nextHeader(event.TypeAck),
+		`,"time":{"request":%s,"reply":null},"proxy":{"instance":%q,"version":"test"},%s`+
+			`"ack":{"delivery":[],"asked":[{"first":7,"last":7,"type":"reject"}]},"verdict":{"state":"unknown"}}`+"\n",
+		jsonTimestamp(requested), r.Name, m.actorAndTargetJSON()))
 }
 
 // Lose lets a sink lose the lines of n fetches, and writes the gap line.
@@ -97,22 +105,23 @@ func (r *Run) Lose(sink string, n int) {
 	from := r.Now
 	r.Work(n)
 	r.Lines = r.Lines[:kept]
-	r.Control("gap", fmt.Sprintf(`,"reason":"sink_error","sink":%q,"first_seq":%d,"last_seq":%d,"lost":{"share.ack":%d,"share.acquire":%d},"from":%s,"to":%s`,
-		sink, first, r.seq, n, n, stamp(from), stamp(r.Now)))
+	r.Control("gap",
+		fmt.Sprintf(`,"reason":"sink_error","sink":%q,"first_seq":%d,"last_seq":%d,"lost":{"share.ack":%d,"share.acquire":%d},"from":%s,"to":%s`,
+			sink, first, r.seq, n, n, jsonTimestamp(from), jsonTimestamp(r.Now)))
 }
 
 // Digest writes a digest of the lines that have none.
-func (r *Run) Digest() { r.digest("digest") }
+func (r *Run) Digest() { r.writeDigestEvent("digest") }
 
 // Stop writes the stop line.
 func (r *Run) Stop() {
-	r.digest("stop")
+	r.writeDigestEvent("stop")
 	r.hashes = nil
 }
 
-func (r *Run) digest(kind string) {
-	line := auditdigest.Append(r.openControl(kind, ""), r.Stream(), r.digested+1, r.hashes, r.Key)
+func (r *Run) writeDigestEvent(kind string) {
+	line := auditdigest.Append(r.beginControlEvent(kind, ""), r.Stream(), r.digested+1, r.hashes, r.Key)
 	r.digested = r.seq - 1
 	r.hashes = r.hashes[:0]
-	r.write(line)
+	r.appendAndHash(line)
 }

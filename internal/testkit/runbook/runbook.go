@@ -56,5 +56,6 @@ func parseSection(section string) Runbook {
 			r.Commands = append(r.Commands, strings.Split(commands, "\n")...)
 		}
 	}
+
 	return r
 }

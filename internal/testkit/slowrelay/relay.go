@@ -1,5 +1,5 @@
-// Package slowrelay makes a Kafka broker slow or distant by sleeping in front of it. A Relay also counts connections and
-// sequential round trips.
+// Package slowrelay makes a Kafka broker slow or distant by sleeping in front of it. A Relay also counts connections
+// and sequential round trips.
 package slowrelay
 
 import (
@@ -69,7 +69,7 @@ func (r *Relay) Connections() int { return int(r.connections.Load()) }
 
 // RoundTrips returns the length of the longest chain of requests in which each was sent after the response to the last.
 func (r *Relay) RoundTrips() int {
-	_, roundTrips := r.state()
+	_, roundTrips := r.delaysAndRoundTrips()
 	return roundTrips
 }
 
@@ -97,7 +97,7 @@ func (r *Relay) Close() {
 	r.workers.Wait()
 }
 
-func (r *Relay) state() (delays Delays, roundTrips int) {
+func (r *Relay) delaysAndRoundTrips() (delays Delays, roundTrips int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.delays, r.roundTrips
@@ -119,7 +119,7 @@ func (r *Relay) acceptClients() {
 		r.workers.Go(func() {
 			defer r.removeLink(l)
 			if sleepUntil(ctx, readyAt) {
-				r.serve(ctx, l, client)
+				r.relayConnection(ctx, l, client)
 			}
 		})
 	}
@@ -147,7 +147,7 @@ type response struct {
 	dueAt time.Time
 }
 
-func (r *Relay) serve(ctx context.Context, l *link, client net.Conn) {
+func (r *Relay) relayConnection(ctx context.Context, l *link, client net.Conn) {
 	broker, err := net.Dial("tcp", r.broker)
 	if err != nil {
 		return
@@ -181,13 +181,14 @@ func (r *Relay) forwardRequests(ctx context.Context, l *link, client, broker net
 	defer broker.(*net.TCPConn).CloseWrite() // the broker still executes the requests of a client that has left
 	for {
 		frame, err := readFrame(client)
-		delays, roundTrips := r.state()
+		delays, roundTrips := r.delaysAndRoundTrips()
 		if err != nil || !sleepUntil(ctx, delays.StalledUntil) {
 			return
 		}
 		if l.isDropped.Load() {
 			continue
 		}
+
 		chainLengths <- roundTrips + 1
 		if _, err := broker.Write(frame); err != nil {
 			return
@@ -202,7 +203,7 @@ func (r *Relay) readResponses(broker net.Conn, responses chan<- response) {
 		if err != nil {
 			return
 		}
-		delays, _ := r.state()
+		delays, _ := r.delaysAndRoundTrips()
 		delay := max(delays.Response, time.Until(delays.StalledUntil))
 		responses <- response{frame: frame, dueAt: time.Now().Add(delay)}
 	}

@@ -80,20 +80,21 @@ func TrackSources() error {
 	if err != nil {
 		return err
 	}
+
 	// Opening a directory is enough: "go test" then compares the name, size and time of all its entries.
 	return filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
 		switch {
 		case errors.Is(err, fs.ErrNotExist): // a temporary directory of another test
 			return nil
-		case err == nil && d.IsDir() && path != root && isNoSource(d.Name()):
+		case err == nil && d.IsDir() && path != root && isNonSourceDir(d.Name()):
 			return fs.SkipDir
 		}
 		return err
 	})
 }
 
-// isNoSource reports whether no program is built from a directory. A test that uses the manual reads it by itself.
-func isNoSource(dir string) bool {
+// isNonSourceDir reports whether no program is built from a directory. A test that uses the manual reads it by itself.
+func isNonSourceDir(dir string) bool {
 	return strings.HasPrefix(dir, ".") || dir == "docs" || dir == "bin" || dir == "dist" || dir == "node_modules"
 }
 

@@ -19,10 +19,12 @@ func TestCacheNoticesBrokenProgram(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	source, err := os.ReadFile("testenv.go")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	write("go.mod", "module m\ngo 1.26\n")
 	write("main.go", `package main; import "m/internal/lib"; func main() { lib.Run() }`)
 	write("internal/lib/lib.go", `package lib; func Run() {}`)
@@ -35,6 +37,7 @@ func TestCacheNoticesBrokenProgram(t *testing.T) {
 			t.Fatalf("want %q, got:\n%s", want, out)
 		}
 	}
+
 	expect("ok")
 	expect("(cached)")
 	write("internal/lib/lib.go", `package lib; func Run() { panic("broken") }`)

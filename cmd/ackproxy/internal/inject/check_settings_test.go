@@ -35,9 +35,11 @@ func TestSettingsInAnnotations(t *testing.T) {
 		// Only the pod has these files and variables.
 		{file, "upstream: {bootstrap: ['${BROKER}']}", ""},
 		{file, "log: {level: info}\nupstream:\n  bootstrap:\n  - ${BROKER}", ""},
-		{file, "policies:\n- name: a\n  builtin: dlq\n  config:\n    cluster:\n      bootstrap:\n      - ${BROKER}", ""},
+		{file, "policies:\n- name: a\n  builtin: dlq\n  config:\n    cluster:\n      bootstrap:\n      - ${BROKER}",
+			""},
 		{file, "upstream: {tls: {enabled: true, ca: /secrets/ca}}\naudit: {digest: {key_file: /secrets/key}}", ""},
-		{file, "policies: [{name: a, plugin: {path: /plugin, sha256: " + strings.Repeat("a", 64) + "}, config: {any: 1}}]", ""},
+		{file, "policies: [{name: a, plugin: {path: /plugin, sha256: " + strings.Repeat("a", 64) +
+			"}, config: {any: 1}}]", ""},
 		{file, "policies: [{name: a, builtin: rules, config: {file: /secrets/rules}}]", ""},
 		{file, "policies: [{name: a, builtin: dlq, config: {cluster: {sasl: {mechanism: PLAIN, username: a, password_file: /secrets/a}}}}]", ""},
 		{file, "policies: [{name: a, builtin: dlq, config: {cluster: {sasl: {mechanism: OAUTHBEARER, aws_region: eu-west-1}}}}]", ""},
@@ -45,7 +47,8 @@ func TestSettingsInAnnotations(t *testing.T) {
 		{"set.ackproxy.io/extra_policy", "none", ""},
 		{"set.ackproxy.io/audit.extra_sink", "none", ""},
 	} {
-		_, err := Manifest(fmt.Appendf(nil, "kind: Pod\nmetadata: {annotations: {%s: %q}}\nspec: %s", c.key, c.value, podSpec), Options{})
+		_, err := Manifest(fmt.Appendf(nil, "kind: Pod\nmetadata: {annotations: {%s: %q}}\nspec: %s",
+			c.key, c.value, podSpec), Options{})
 		if (err == nil) != (c.want == "") || !strings.Contains(fmt.Sprint(err), c.want) {
 			t.Errorf("%s: %s: got %v, want %q", c.key, c.value, err, c.want)
 		}
@@ -58,9 +61,12 @@ func TestStrayAnnotations(t *testing.T) {
 		{"", "sets.ackproxy.io/log.level: warn", "must begin with set.ackproxy.io/"},
 		{"", "set.ackproxy.com/log.level: warn", "must begin with set.ackproxy.io/"},
 		{"", "akproxy.io/image: a", "must begin with ackproxy.io/"},
-		{"set.ackproxy.io/log.level: warn", "set.ackproxy.io/log.level: warn, prometheus.io/scrape: a, haproxy.org/check: a, note: a", "[]"},
+		{"set.ackproxy.io/log.level: warn",
+			"set.ackproxy.io/log.level: warn, prometheus.io/scrape: a, haproxy.org/check: a, note: a", "[]"},
 	} {
-		r, err := Manifest(fmt.Appendf(nil, "kind: Deployment\nmetadata: {annotations: {%s}}\nspec: {template: {metadata: {annotations: {%s}}, spec: %s}}", c.ofOwner, c.ofPod, podSpec), Options{})
+		r, err := Manifest(fmt.Appendf(nil,
+			"kind: Deployment\nmetadata: {annotations: {%s}}\nspec: {template: {metadata: {annotations: {%s}}, spec: %s}}",
+			c.ofOwner, c.ofPod, podSpec), Options{})
 		if err != nil || !strings.Contains(fmt.Sprint(r.Warnings), c.want) {
 			t.Errorf("case %+v: got warnings %q and error %v, want the case's warning", c, r.Warnings, err)
 		}

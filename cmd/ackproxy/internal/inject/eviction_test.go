@@ -7,8 +7,8 @@ func TestDeadLettersEndOnlyOurOwnMark(t *testing.T) {
 		pod := "kind: Pod\nmetadata: {annotations: {" + safeToEvict + ": '" + usersList + "'}}\nspec: " + podSpec
 		marked := mustInject(t, pod).Manifest
 		annotated := mustMean(t, marked)
-		annotations := child(child(annotated, "metadata"), "annotations")
-		contains(t, text(annotations, safeToEvict), usersList, stateVolume)
+		annotations := childObject(childObject(annotated, "metadata"), "annotations")
+		contains(t, stringField(annotations, safeToEvict), usersList, stateVolume)
 
 		annotations["ackproxy.io/config"] = "policies: [{name: a, builtin: dlq}]"
 		for how, r := range map[string]Result{
@@ -16,7 +16,8 @@ func TestDeadLettersEndOnlyOurOwnMark(t *testing.T) {
 			"later, by values":     injectWith(t, string(marked), "deadLetters: {enabled: true}"),
 			"later, by annotation": mustInject(t, toJSON(annotated)),
 		} {
-			got := text(child(child(mustMean(t, r.Manifest), "metadata"), "annotations"), safeToEvict)
+			got := stringField(childObject(childObject(mustMean(t, r.Manifest), "metadata"), "annotations"),
+				safeToEvict)
 			if got != usersList {
 				t.Errorf("with dlq %s, the list is %q, want %q", how, got, usersList)
 			}

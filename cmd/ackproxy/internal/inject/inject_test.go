@@ -19,12 +19,14 @@ func TestGolden(t *testing.T) {
 	if err != nil || len(files) == 0 {
 		t.Fatalf("no manifests: %v", err)
 	}
+
 	for _, file := range files {
 		t.Run(filepath.Base(file), func(t *testing.T) {
 			manifest, err := os.ReadFile(file)
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			got := mustInject(t, string(manifest)).Manifest
 			golden := strings.TrimSuffix(file, ".yaml") + ".golden"
 			if *update {
@@ -32,6 +34,7 @@ func TestGolden(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
+
 			want, err := os.ReadFile(golden)
 			if err != nil {
 				t.Fatal(err)
@@ -39,9 +42,11 @@ func TestGolden(t *testing.T) {
 			if string(want) != string(got) {
 				t.Errorf("not as in %s; make golden rewrites it:\n%s", golden, got)
 			}
+
 			again, err := Manifest(got, Options{})
 			if err != nil || again.Changed != 0 || string(again.Manifest) != string(got) {
-				t.Errorf("second injection: changed %d pods with error %v, want an identical manifest", again.Changed, err)
+				t.Errorf("second injection: changed %d pods with error %v, want an identical manifest",
+					again.Changed, err)
 			}
 		})
 	}
@@ -68,14 +73,16 @@ func describe(t *testing.T, manifest []byte) string {
 	t.Helper()
 	pod := mustMean(t, manifest)
 	out, _ := json.Marshal(pod)
-	for _, c := range append(objects(child(pod, "spec")["initContainers"]), objects(child(pod, "spec")["containers"])...) {
+	for _, c := range append(objectList(childObject(pod, "spec")["initContainers"]),
+		objectList(childObject(pod, "spec")["containers"])...) {
 		var earlier []string
-		for _, e := range objects(c["env"]) {
-			value := strings.NewReplacer(earlier...).Replace(text(e, "value"))
-			earlier = append(earlier, "$("+text(e, "name")+")", value)
+		for _, e := range objectList(c["env"]) {
+			value := strings.NewReplacer(earlier...).Replace(stringField(e, "value"))
+			earlier = append(earlier, "$("+stringField(e, "name")+")", value)
 			out = fmt.Appendf(out, "\n%s %s=%s", c["name"], e["name"], value)
 		}
 	}
+
 	return string(out)
 }
 
@@ -103,6 +110,7 @@ func TestCases(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for document := range strings.SplitSeq(string(cases), "---\n") {
 		r := mustInject(t, document)
 		for line := range strings.SplitSeq(document, "\n") {
@@ -112,7 +120,9 @@ func TestCases(t *testing.T) {
 				contains(t, describe(t, r.Manifest), want)
 			}
 		}
-		if again := mustInject(t, string(r.Manifest)); again.Changed > 0 || len(r.Warnings) != strings.Count(document, "# warning") {
+
+		if again := mustInject(t, string(r.Manifest)); again.Changed > 0 ||
+			len(r.Warnings) != strings.Count(document, "# warning") {
 			t.Errorf("warnings %q, changed again: %d\n%s", r.Warnings, again.Changed, document)
 		}
 	}
@@ -129,16 +139,21 @@ func TestWorkloads(t *testing.T) {
 		"kind: Prometheus\nspec: %":                                                        0,
 	} {
 		r := mustInject(t, strings.ReplaceAll(manifest, "%", podSpec))
-		if r.Changed != want || strings.Count(string(r.Manifest), "initContainers") != want || (want == 0) != (len(r.Warnings) > 0) {
-			t.Errorf("%s: got %d changed pods and warnings %q, want %d pods, and warnings only for 0", manifest, r.Changed, r.Warnings, want)
+		if r.Changed != want || strings.Count(string(r.Manifest), "initContainers") != want ||
+			(want == 0) != (len(r.Warnings) > 0) {
+			t.Errorf("%s: got %d changed pods and warnings %q, want %d pods, and warnings only for 0",
+				manifest, r.Changed, r.Warnings, want)
 		}
 	}
 }
 
 func TestNewAnnotationsOnAnInjectedManifest(t *testing.T) {
 	injected := string(mustInject(t, "kind: Pod\nmetadata: {annotations: {a: b}}\nspec: "+podSpec).Manifest)
-	r := mustInject(t, strings.Replace(injected, "a: b", `ackproxy.io/image: "new:2", set.ackproxy.io/listen.bootstrap: "127.0.0.1:1", ackproxy.io/config: "policies: [{name: a, builtin: dlq}]"`, 1))
-	contains(t, describe(t, r.Manifest), `"image":"new:2"`, "app KAFKA_BOOTSTRAP_SERVERS=127.0.0.1:1", "ACKPROXY_UPSTREAM_BOOTSTRAP=kafka:9092", "1088Mi")
+	r := mustInject(t,
+		strings.Replace(injected, "a: b",
+			`ackproxy.io/image: "new:2", set.ackproxy.io/listen.bootstrap: "127.0.0.1:1", ackproxy.io/config: "policies: [{name: a, builtin: dlq}]"`, 1))
+	contains(t, describe(t, r.Manifest), `"image":"new:2"`, "app KAFKA_BOOTSTRAP_SERVERS=127.0.0.1:1",
+		"ACKPROXY_UPSTREAM_BOOTSTRAP=kafka:9092", "1088Mi")
 	if n := strings.Count(string(r.Manifest), "restartPolicy"); n != 1 {
 		t.Errorf("sidecars: got %d, want 1", n)
 	}
@@ -147,18 +162,23 @@ func TestNewAnnotationsOnAnInjectedManifest(t *testing.T) {
 func TestConfigMapOfTheManifest(t *testing.T) {
 	const pod = "kind: Pod\nspec:\n  containers:\n  - {name: app, envFrom: [{configMapRef: {name: m}}]}\n"
 	const configMap = "---\nkind: ConfigMap\nmetadata: {name: m}\ndata: {KAFKA_BOOTSTRAP_SERVERS: 'a:1', KAFKA_SECURITY_PROTOCOL: SASL_SSL}"
-	contains(t, describe(t, mustInject(t, pod+configMap).Manifest), "app KAFKA_SECURITY_PROTOCOL=SASL_PLAINTEXT", "TLS_ENABLED=true")
+	contains(t, describe(t, mustInject(t, pod+configMap).Manifest), "app KAFKA_SECURITY_PROTOCOL=SASL_PLAINTEXT",
+		"TLS_ENABLED=true")
 	contains(t, fmt.Sprint(mustInject(t, pod).Warnings), "no sidecar was added")
-	_, err := Manifest([]byte(pod+"  - {name: b, env: [{name: KAFKA_BOOTSTRAP_SERVERS, value: 'b:1'}]}\n"+configMap), Options{})
+	_, err := Manifest([]byte(pod+"  - {name: b, env: [{name: KAFKA_BOOTSTRAP_SERVERS, value: 'b:1'}]}\n"+configMap),
+		Options{})
 	contains(t, fmt.Sprint(err), "two Kafka clusters")
 }
 
 func TestHostNetworkIsNotSkippedSilently(t *testing.T) {
-	r := mustInject(t, "kind: Pod\nspec: {hostNetwork: true, containers: [{name: app, env: [{name: KAFKA_BOOTSTRAP_SERVERS, value: 'a:1'}]}]}")
+	r := mustInject(t,
+		"kind: Pod\nspec: {hostNetwork: true, containers: [{name: app, env: [{name: KAFKA_BOOTSTRAP_SERVERS, value: 'a:1'}]}]}")
 	contains(t, fmt.Sprint(r.Changed, r.Warnings), "0 [", "Remove hostNetwork")
 }
 
 func TestStockDLQHasRoomForItsSpool(t *testing.T) {
-	r := mustInject(t, "kind: Pod\nmetadata: {annotations: {ackproxy.io/config: 'policies: [{name: a, plugin: {stock: dlq}}]'}}\nspec: "+podSpec)
+	r := mustInject(t,
+		"kind: Pod\nmetadata: {annotations: {ackproxy.io/config: 'policies: [{name: a, plugin: {stock: dlq}}]'}}\nspec: "+
+			podSpec)
 	contains(t, describe(t, r.Manifest), "1088Mi")
 }

@@ -15,6 +15,7 @@ spec:
 {kind: ConfigMap, metadata: {name: m}, data: {application.yaml: %[3]q}}
 ---
 {kind: Secret, metadata: {name: s}, stringData: {application.yaml: %[3]q}}`
+
 	const configMap, address = "configMap: {name: m}", "spring.kafka.bootstrap-servers: kafka:9092"
 	for name, c := range map[string]struct {
 		env, volume, content string

@@ -19,6 +19,7 @@ func TestOtherVariablesInConfigMapsAndSecrets(t *testing.T) {
 {kind: Secret, metadata: {name: tls}, stringData: {SPRING_KAFKA_SECURITY_PROTOCOL: SSL}}
 ---
 {kind: Secret, metadata: {name: secret}, data: {SERVERS: Yjox}}` // b:1
+
 	const kafka = "{configMapRef: {name: kafka}}"
 	for _, c := range []struct {
 		container  string
@@ -29,20 +30,26 @@ func TestOtherVariablesInConfigMapsAndSecrets(t *testing.T) {
 		{"envFrom: [{configMapRef: {name: both}}], env: [{name: COPY, value: '$(" + springVariable + ")'}]", true, ""},
 		{"envFrom: [{configMapRef: {name: both}}, {secretRef: {name: tls}}]", true, "SASL_SSL was not changed"},
 		{"envFrom: [" + kafka + ", {prefix: SPRING_, configMapRef: {name: kafka}}]", true, ""},
-		{"envFrom: [" + kafka + "], env: [{name: " + springVariable + ", valueFrom: {secretKeyRef: {name: secret, key: SERVERS}}}]", true, ""},
+		{"envFrom: [" + kafka + "], env: [{name: " + springVariable +
+			", valueFrom: {secretKeyRef: {name: secret, key: SERVERS}}}]", true, ""},
 		{"envFrom: [" + kafka + ", {configMapRef: {name: other}}]", false, "so Spring bypasses the sidecar"},
 		{"envFrom: [{configMapRef: {name: both}}, {secretRef: {name: unseen}}]", false, "also in " + springVariable},
 		{"envFrom: [" + kafka + ", {prefix: MY_, secretRef: {name: secret}}]", false, "also in MY_SERVERS"},
-		{"envFrom: [" + kafka + ", {configMapRef: {name: other}}], env: [{name: JOINED, value: '$(HOST):1'}]", false, "also in JOINED"},
+		{"envFrom: [" + kafka + ", {configMapRef: {name: other}}], env: [{name: JOINED, value: '$(HOST):1'}]", false,
+			"also in JOINED"},
 		{"envFrom: [{configMapRef: {name: other}}]", false, "ackproxy.io/variable: " + springVariable},
 	} {
 		t.Run(c.container, func(t *testing.T) {
-			pod := "kind: Pod\nmetadata: {labels: {ackproxy.io/inject: 'true'}, annotations: {ackproxy.io/protocol: PLAINTEXT}}\nspec: {containers: [{name: app, " + c.container + "}]}"
+			pod := "kind: Pod\nmetadata: {labels: {ackproxy.io/inject: 'true'}, annotations: {ackproxy.io/protocol: PLAINTEXT}}\nspec: {containers: [{name: app, " +
+				c.container + "}]}"
 			r := mustInject(t, pod+sources)
+
 			injected, _, _ := strings.Cut(string(r.Manifest), "---")
-			if got := describe(t, []byte(injected)); strings.Contains(got, "app "+springVariable+"=127.0.0.1:19092") != c.redirected {
+			if got := describe(t, []byte(injected)); strings.Contains(got,
+				"app "+springVariable+"=127.0.0.1:19092") != c.redirected {
 				t.Errorf("want redirected=%v in\n%s", c.redirected, got)
 			}
+
 			contains(t, fmt.Sprint(r.Warnings), c.warning)
 			if c.warning == "" && r.Warnings != nil {
 				t.Errorf("got %q, want no warning", r.Warnings)
@@ -50,6 +57,7 @@ func TestOtherVariablesInConfigMapsAndSecrets(t *testing.T) {
 			if mustInject(t, string(r.Manifest)).Changed+mustInject(t, injected).Changed > 0 {
 				t.Error("want no change from a second injection")
 			}
+
 			removed := mustInject(t, optOut(t, []byte(injected)))
 			if got, want := toJSON(mustMean(t, removed.Manifest)), optOut(t, []byte(pod)); got != want {
 				t.Errorf("after the removal got\n%s\nwant\n%s", got, want)
@@ -60,11 +68,14 @@ func TestOtherVariablesInConfigMapsAndSecrets(t *testing.T) {
 
 func TestPodWithOnlyAnotherVariable(t *testing.T) {
 	r := mustInject(t, "kind: Pod\nspec: "+strings.Replace(podSpec, defaultVariable, springVariable, 1))
-	contains(t, fmt.Sprint(r.Changed, r.Warnings), "0 [", "no sidecar was added", "ackproxy.io/variable: "+springVariable)
+	contains(t, fmt.Sprint(r.Changed, r.Warnings), "0 [", "no sidecar was added",
+		"ackproxy.io/variable: "+springVariable)
 }
 
 func TestInitContainerWithTheAddressFromAConfigMap(t *testing.T) {
-	pod := strings.Replace(podSpec, "{containers", "{initContainers: [{name: first, envFrom: [{configMapRef: {name: m}}]}], containers", 1)
-	r := mustInject(t, "kind: Pod\nspec: "+pod+"\n---\n{kind: ConfigMap, metadata: {name: m}, data: {SEEDS: 'kafka:9092'}}")
+	pod := strings.Replace(podSpec, "{containers",
+		"{initContainers: [{name: first, envFrom: [{configMapRef: {name: m}}]}], containers", 1)
+	r := mustInject(t,
+		"kind: Pod\nspec: "+pod+"\n---\n{kind: ConfigMap, metadata: {name: m}, data: {SEEDS: 'kafka:9092'}}")
 	contains(t, fmt.Sprint(r.Warnings), "an init container")
 }

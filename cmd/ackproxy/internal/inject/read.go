@@ -33,37 +33,41 @@ var (
 	directives = regexp.MustCompile(`\A(?:%.*\n|[ \t]*(?:#.*)?\n)*\z`)
 )
 
-// read splits a manifest as kubectl does, and reads each document.
-func read(manifest []byte) ([]document, error) {
-	documents := split(files.Text(manifest))
+// readDocuments splits a manifest as kubectl does, and reads each document.
+func readDocuments(manifest []byte) ([]document, error) {
+	documents := splitDocuments(files.Text(manifest))
 	if len(documents) > maxDocuments {
 		return nil, fmt.Errorf("there are more than %d documents (split the file)", maxDocuments)
 	}
+
 	budget := yamltree.NewBudget(maxValues)
 	for i := range documents {
 		d := &documents[i]
 		if directives.Match(d.text) {
 			continue
 		}
-		if _, err := d.parse(budget); err != nil { // first, because the library of Kubernetes lacks our limits
+		if _, err := d.parseNodes(budget); err != nil { // first, because the library of Kubernetes lacks our limits
 			return nil, err
 		}
+
 		var err error
-		if d.value, err = meaning(d.text); err != nil {
+		if d.value, err = decodeAsKubernetes(d.text); err != nil {
 			return nil, fmt.Errorf("line %d: Kubernetes cannot read this document: %w", d.line, err)
 		}
 		if _, ok := d.value.(object); !ok && d.value != nil {
 			return nil, fmt.Errorf("line %d: the document is not a Kubernetes object (put several objects into a List, or write --- between them)", d.line)
 		}
 	}
+
 	return documents, nil
 }
 
-func split(text []byte) (documents []document) {
+func splitDocuments(text []byte) (documents []document) {
 	documents = splitJSON(text)
 	if documents != nil {
 		return documents
 	}
+
 	start := 0
 	end := 0
 	first := 1
@@ -77,6 +81,7 @@ func split(text []byte) (documents []document) {
 		}
 		end += len(line)
 	}
+
 	return append(documents, document{text: text[start:], line: first})
 }
 
@@ -86,6 +91,7 @@ func splitJSON(text []byte) []document {
 	if !bytes.HasPrefix(bytes.TrimSpace(text), []byte("{")) || json.Valid(text) {
 		return nil
 	}
+
 	documents := []document{{separator: []byte("---\n")}}
 	line := 1
 	for stream := json.NewDecoder(bytes.NewReader(text)); stream.More() && len(documents) <= maxDocuments; {
@@ -97,11 +103,12 @@ func splitJSON(text []byte) []document {
 		documents = append(documents, document{text: one, separator: []byte("\n---\n"), line: line})
 		line += bytes.Count(one, []byte("\n")) + 1
 	}
+
 	return documents
 }
 
-// parse returns the nodes of the document, with comments and styles. It returns nil if the document is empty.
-func (d *document) parse(budget *yamltree.Budget) (*yaml.Node, error) {
+// parseNodes returns the nodes of the document, with comments and styles. It returns nil if the document is empty.
+func (d *document) parseNodes(budget *yamltree.Budget) (*yaml.Node, error) {
 	nodes, _, err := yamltree.Parse(d.text, budget) // what only the parser of Kubernetes reads is a good manifest
 	var bad *yamltree.Error
 	switch {
@@ -113,11 +120,12 @@ func (d *document) parse(budget *yamltree.Budget) (*yaml.Node, error) {
 	case len(nodes) == 0:
 		return nil, nil
 	}
+
 	return nodes[0], nil
 }
 
-// meaning reads a document as Kubernetes does. That is YAML 1.1, where yes is true and 0644 is 420.
-func meaning(text []byte) (value any, err error) {
+// decodeAsKubernetes reads a document as Kubernetes does. That is YAML 1.1, where yes is true and 0644 is 420.
+func decodeAsKubernetes(text []byte) (value any, err error) {
 	if !utf8.Valid(text) { // only in comments: yamltree has refused the rest
 		text = bytes.ToValidUTF8(text, []byte("?"))
 	}
@@ -126,6 +134,7 @@ func meaning(text []byte) (value any, err error) {
 			return nil, err
 		}
 	}
+
 	decoder := json.NewDecoder(bytes.NewReader(text))
 	decoder.UseNumber()
 	err = decoder.Decode(&value)

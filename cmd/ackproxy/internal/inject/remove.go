@@ -17,116 +17,132 @@ var (
 	withTLS       = strings.NewReplacer("PLAINTEXT", "SSL", "plaintext", "ssl", "Plaintext", "Ssl")
 )
 
-// removeSidecar removes an injected sidecar, and connects the application to Kafka again. Pull secrets stay, because the application may need them too.
-func (p *pod) remove() (warnings []string) {
-	if !p.updating {
+// removeSidecar removes an injected sidecar, and connects the application to Kafka again. Pull secrets stay, because
+// the application may need them too.
+func (p *pod) removeSidecar() (warnings []string) {
+	if !p.alreadyInjected {
 		return nil
 	}
+
 	var recorded object
-	_ = json.Unmarshal([]byte(text(p.annotations, originalAnnotation)), &recorded) // without it, inferOriginalEnv recovers most variables
+	// without it, inferOriginalEnv recovers most variables
+	_ = json.Unmarshal([]byte(stringField(p.annotations, originalAnnotation)), &recorded)
 	for _, c := range p.containers {
-		original := p.inferOriginal(c)
-		maps.Copy(original, child(recorded, text(c, "name")))
+		original := p.inferOriginalEnv(c)
+		maps.Copy(original, childObject(recorded, stringField(c, "name")))
 		for _, name := range slices.Sorted(maps.Keys(original)) {
-			p.restore(c, name, child(original, name))
+			p.restoreEnvEntry(c, name, childObject(original, name))
 		}
-		for _, e := range objects(c["env"]) {
-			if text(e, "value") == p.address() {
-				warnings = append(warnings, "the sidecar was removed, but "+text(e, "name")+" still has its address. Set it to the address of Kafka")
+		for _, e := range objectList(c["env"]) {
+			if stringField(e, "value") == p.sidecarAddress() {
+				warnings = append(warnings, "the sidecar was removed, but "+stringField(e, "name")+
+					" still has its address. Set it to the address of Kafka")
 			}
 		}
 	}
-	if p.hosts {
-		drop(p.spec, "hostAliases", func(alias object) bool { return equal(alias, p.hostAlias()) })
+
+	if p.usesHostAliases {
+		removeFromList(p.spec, "hostAliases", func(alias object) bool { return equalJSON(alias, p.hostAlias()) })
 	}
-	drop(p.spec, "initContainers", hasName("ackproxy"))
-	for _, mount := range objects(p.sidecar["volumeMounts"]) {
-		name := text(mount, "name")
-		if strings.HasPrefix(name, "ackproxy-") && !p.mounted(name) {
-			drop(p.spec, "volumes", hasName(name))
+
+	removeFromList(p.spec, "initContainers", nameMatcher("ackproxy"))
+	for _, mount := range objectList(p.sidecar["volumeMounts"]) {
+		name := stringField(mount, "name")
+		if strings.HasPrefix(name, "ackproxy-") && !p.isVolumeMounted(name) {
+			removeFromList(p.spec, "volumes", nameMatcher(name))
 		}
 	}
+
 	p.unmarkSafeToEvict()
-	p.record(nil)
+	p.setOriginalEnvAnnotation(nil)
 	return warnings
 }
 
-// mounted reports whether a container of the pod uses a volume.
-func (p *pod) mounted(volume string) bool {
-	all := append(objects(p.spec["initContainers"]), p.containers...)
-	return slices.ContainsFunc(all, func(c object) bool { return last(named(c["volumeMounts"], volume)) != nil })
+// isVolumeMounted reports whether a container of the pod uses a volume.
+func (p *pod) isVolumeMounted(volume string) bool {
+	all := append(objectList(p.spec["initContainers"]), p.containers...)
+	return slices.ContainsFunc(all, func(c object) bool {
+		return lastOrNil(filterByName(c["volumeMounts"], volume)) != nil
+	})
 }
 
-// inferOriginal returns the entries of env with which a container reaches the sidecar's brokers itself, by name. nil
+// inferOriginalEnv returns the entries of env with which a container reaches the sidecar's brokers itself, by name. nil
 // stands for a variable that comes by envFrom.
-func (p *pod) inferOriginal(c object) object {
+func (p *pod) inferOriginalEnv(c object) object {
 	original := object{}
-	fromEnvFrom := p.usesEnvFrom()
+	fromEnvFrom := p.upstreamComesFromEnvFrom()
 	if fromEnvFrom {
-		original[p.variable] = nil
-	} else if e := last(p.upstreams()); e != nil {
-		e = clone(e).(object)
-		e["name"] = p.variable
-		original[p.variable] = e
+		original[p.bootstrapVariable] = nil
+	} else if e := lastOrNil(p.upstreamEnvEntries()); e != nil {
+		e = deepCopy(e).(object)
+		e["name"] = p.bootstrapVariable
+		original[p.bootstrapVariable] = e
 	}
-	for _, e := range objects(c["env"]) {
-		name := text(e, "name")
-		if !p.isProtocol(name) || p.entry(c) == nil && !p.hosts {
+
+	for _, e := range objectList(c["env"]) {
+		name := stringField(e, "name")
+		if !p.isProtocolVariable(name) || (p.bootstrapEntry(c) == nil && !p.usesHostAliases) {
 			continue
 		}
-		if p.said("protocol") != "" {
-			original[name] = object{"name": name, "value": p.said("protocol")}
-		} else if p.upstreamTLS() {
-			original[name] = object{"name": name, "value": withTLS.Replace(text(e, "value"))}
+		if p.ackproxyAnnotation("protocol") != "" {
+			original[name] = object{"name": name, "value": p.ackproxyAnnotation("protocol")}
+		} else if p.usesUpstreamTLS() {
+			original[name] = object{"name": name, "value": withTLS.Replace(stringField(e, "value"))}
 		}
 	}
+
 	return original
 }
 
-// restore puts a variable's original entry back, or removes the variable if that is nil. A value that the user has
-// written since the injection stays.
-func (p *pod) restore(c object, name string, original object) {
+// restoreEnvEntry puts a variable's original entry back, or removes the variable if that is nil. A value that the user
+// has written since the injection stays.
+func (p *pod) restoreEnvEntry(c object, name string, original object) {
 	injected := func(e object) bool {
-		return text(e, "name") == name && (text(e, "value") == p.address() || plainProtocol.MatchString(text(e, "value")))
+		return stringField(e, "name") == name &&
+			(stringField(e, "value") == p.sidecarAddress() || plainProtocol.MatchString(stringField(e, "value")))
 	}
 	if original == nil {
-		drop(c, "env", injected)
+		removeFromList(c, "env", injected)
 		return
 	}
-	for _, e := range objects(c["env"]) {
+
+	for _, e := range objectList(c["env"]) {
 		if injected(e) {
 			clear(e)
-			maps.Copy(e, clone(original).(object))
+			maps.Copy(e, deepCopy(original).(object))
 		}
 	}
 }
 
 // saveOriginalEnv stores in an annotation the variables of the template original that removeSidecar could not infer.
-func (p *pod) remember(original object) {
-	if !p.updating {
+func (p *pod) saveOriginalEnv(original object) {
+	if !p.alreadyInjected {
 		return
 	}
-	p.record(nil)
-	undone := p.reread(clone(p.template).(object))
-	undone.remove()
+
+	p.setOriginalEnvAnnotation(nil)
+	undone := p.withTemplate(deepCopy(p.template).(object))
+	undone.removeSidecar()
+
 	differences := object{}
-	for i, was := range objects(child(original, "spec")["containers"]) {
-		for _, e := range objects(p.containers[i]["env"]) {
-			name := text(e, "name")
-			want := last(named(was["env"], name))
-			if !equal(want, last(named(undone.containers[i]["env"], name))) {
-				ensure(differences, text(was, "name"))[name] = want
+	for i, was := range objectList(childObject(original, "spec")["containers"]) {
+		for _, e := range objectList(p.containers[i]["env"]) {
+			name := stringField(e, "name")
+			want := lastOrNil(filterByName(was["env"], name))
+			if !equalJSON(want, lastOrNil(filterByName(undone.containers[i]["env"], name))) {
+				ensureChild(differences, stringField(was, "name"))[name] = want
 			}
 		}
 	}
-	p.record(differences)
+
+	p.setOriginalEnvAnnotation(differences)
 }
 
-// record writes originalAnnotation, or removes it if there is nothing to save.
-func (p *pod) record(variables object) {
+// setOriginalEnvAnnotation writes originalAnnotation, or removes it if there is nothing to save.
+func (p *pod) setOriginalEnvAnnotation(variables object) {
 	if len(variables) == 0 {
-		p.annotate(originalAnnotation, "")
+		p.setAnnotation(originalAnnotation, "")
 		return
 	}
-	p.annotate(originalAnnotation, toJSON(variables))
+	p.setAnnotation(originalAnnotation, toJSON(variables))
 }

@@ -9,8 +9,8 @@ import (
 // optOut returns a pod with the label "false".
 func optOut(t *testing.T, manifest []byte) string {
 	pod := mustMean(t, manifest)
-	ensure(ensure(pod, "metadata"), "labels")["ackproxy.io/inject"] = "false"
-	delete(child(pod, "spec"), "imagePullSecrets") // they stay
+	ensureChild(ensureChild(pod, "metadata"), "labels")["ackproxy.io/inject"] = "false"
+	delete(childObject(pod, "spec"), "imagePullSecrets") // they stay
 	return toJSON(pod)
 }
 
@@ -48,6 +48,7 @@ spec:
     - {name: KAFKA_BOOTSTRAP_SERVERS, value: "b:1"}
     - {name: COPY, value: "127.0.0.1:19092"}
 `
+
 	injected := strings.Replace(string(mustInject(t, pod).Manifest), `inject: "true"`, `inject: "false"`, 1)
 	r := mustInject(t, injected)
 	contains(t, string(r.Manifest), "initContainers:\n  - name: first # stays here\n", "b:1")

@@ -11,20 +11,31 @@ import (
 // noQuantity is the value of an annotation that removes a request or a limit.
 const noQuantity = "none"
 
-// leastMemory is the lowest limit in which a sidecar works. A lower one is mostly a unit that is missing or wrong.
-const leastMemory = "40Mi"
+// minMemoryLimit is the lowest limit in which a sidecar works. A lower one is mostly a unit that is missing or wrong.
+const minMemoryLimit = "40Mi"
 
 // quantityForm matches the usual spellings of a Kubernetes quantity.
 var quantityForm = regexp.MustCompile(`^([0-9]{1,12}(?:[.][0-9]{1,3})?)(m|k|[MGT]|[KMGT]i)?$`)
 
 // units has the value of each suffix, in thousandths.
-var units = map[string]int64{"m": 1, "": 1e3, "k": 1e6, "M": 1e9, "G": 1e12, "T": 1e15, "Ki": 1e3 << 10, "Mi": 1e3 << 20, "Gi": 1e3 << 30, "Ti": 1e3 << 40}
+var units = map[string]int64{
+	"m":  1,
+	"":   1e3,
+	"k":  1e6,
+	"M":  1e9,
+	"G":  1e12,
+	"T":  1e15,
+	"Ki": 1e3 << 10,
+	"Mi": 1e3 << 20,
+	"Gi": 1e3 << 30,
+	"Ti": 1e3 << 40,
+}
 
 // resourceNames are the resources that have the annotations NAME-request and NAME-limit.
 var resourceNames = []string{"cpu", "memory"}
 
-// thousandths returns the value of a quantity, or nil if the text is none.
-func thousandths(quantity string) *big.Rat {
+// parseMilliQuantity returns the value of a quantity, or nil if the text is none.
+func parseMilliQuantity(quantity string) *big.Rat {
 	parts := quantityForm.FindStringSubmatch(quantity)
 	if parts == nil {
 		return nil
@@ -33,16 +44,16 @@ func thousandths(quantity string) *big.Rat {
 	return value.Mul(value, big.NewRat(units[parts[2]], 1))
 }
 
-// exceeds reports whether both texts are quantities, and the first is greater.
-func exceeds(a, b string) bool {
-	first := thousandths(a)
-	second := thousandths(b)
+// quantityExceeds reports whether both texts are quantities, and the first is greater.
+func quantityExceeds(a, b string) bool {
+	first := parseMilliQuantity(a)
+	second := parseMilliQuantity(b)
 	return first != nil && second != nil && first.Cmp(second) > 0
 }
 
-// mebibytes returns a quantity in whole MiB.
-func mebibytes(quantity string) (n int64, ok bool) {
-	value := thousandths(quantity)
+// parseMebibytes returns a quantity in whole MiB.
+func parseMebibytes(quantity string) (n int64, ok bool) {
+	value := parseMilliQuantity(quantity)
 	if value == nil {
 		return 0, false
 	}
@@ -50,14 +61,14 @@ func mebibytes(quantity string) (n int64, ok bool) {
 	return int64(exact), true
 }
 
-// resource returns a request or a limit of a container or a pod, or "".
-func resource(of object, section, name string) string {
-	return text(child(child(of, "resources"), section), name)
+// resourceQuantity returns a request or a limit of a container or a pod, or "".
+func resourceQuantity(of object, section, name string) string {
+	return stringField(childObject(childObject(of, "resources"), section), name)
 }
 
-// podHas reports whether the pod as a whole has a request or a limit.
-func (p *pod) podHas(name string) bool {
-	return resource(p.spec, "requests", name) != "" || resource(p.spec, "limits", name) != ""
+// hasPodLevelResource reports whether the pod as a whole has a request or a limit.
+func (p *pod) hasPodLevelResource(name string) bool {
+	return resourceQuantity(p.spec, "requests", name) != "" || resourceQuantity(p.spec, "limits", name) != ""
 }
 
 // setResources applies the annotations for requests and limits. Kubernetes refuses a container that does not fit in the
@@ -65,37 +76,41 @@ func (p *pod) podHas(name string) bool {
 // annotation follows the other.
 func (p *pod) setResources() {
 	for _, name := range resourceNames {
-		request := p.said(name + "-request")
-		limit := p.said(name + "-limit")
-		if p.podHas(name) {
+		request := p.ackproxyAnnotation(name + "-request")
+		limit := p.ackproxyAnnotation(name + "-limit")
+		if p.hasPodLevelResource(name) {
 			request = cmp.Or(request, noQuantity)
-			if resource(p.spec, "limits", name) != "" {
+			if resourceQuantity(p.spec, "limits", name) != "" {
 				limit = cmp.Or(limit, noQuantity)
 			}
 		}
-		if request == "" && exceeds(resource(p.sidecar, "requests", name), limit) {
+
+		if request == "" && quantityExceeds(resourceQuantity(p.sidecar, "requests", name), limit) {
 			request = limit
 		}
-		if limit == "" && exceeds(request, resource(p.sidecar, "limits", name)) {
+		if limit == "" && quantityExceeds(request, resourceQuantity(p.sidecar, "limits", name)) {
 			limit = request
 		}
+
 		p.setResource("limits", name, limit)
-		if request == noQuantity && resource(p.sidecar, "limits", name) != "" {
+		if request == noQuantity && resourceQuantity(p.sidecar, "limits", name) != "" {
 			request = "0" // Kubernetes would raise a missing request to the limit
 		}
 		p.setResource("requests", name, request)
 	}
 }
 
-// losesGuarantee reports whether only the sidecar keeps the pod from the class Guaranteed.
-func (p *pod) losesGuarantee() bool {
+// losesGuaranteedQoS reports whether only the sidecar keeps the pod from the class Guaranteed.
+func (p *pod) losesGuaranteedQoS() bool {
 	burstable := func(c object) bool {
 		return slices.ContainsFunc(resourceNames, func(name string) bool {
-			limit := resource(c, "limits", name)
-			return limit == "" || exceeds(limit, resource(c, "requests", name))
+			limit := resourceQuantity(c, "limits", name)
+			return limit == "" || quantityExceeds(limit, resourceQuantity(c, "requests", name))
 		})
 	}
-	others := slices.DeleteFunc(append(objects(p.spec["initContainers"]), p.containers...), func(c object) bool { return text(c, "name") == "ackproxy" })
+	others := slices.DeleteFunc(append(objectList(p.spec["initContainers"]), p.containers...), func(c object) bool {
+		return stringField(c, "name") == "ackproxy"
+	})
 	return burstable(p.sidecar) && !slices.ContainsFunc(others, burstable)
 }
 
@@ -103,9 +118,9 @@ func (p *pod) setResource(section, name, quantity string) {
 	switch quantity {
 	case "":
 	case noQuantity:
-		delete(child(child(p.sidecar, "resources"), section), name)
+		delete(childObject(childObject(p.sidecar, "resources"), section), name)
 	default:
-		ensure(ensure(p.sidecar, "resources"), section)[name] = quantity
+		ensureChild(ensureChild(p.sidecar, "resources"), section)[name] = quantity
 	}
 }
 
@@ -113,16 +128,24 @@ func (p *pod) setResource(section, name, quantity string) {
 func (p *pod) checkResources() error {
 	for _, name := range resourceNames {
 		for _, key := range []string{name + "-request", name + "-limit"} {
-			if value := p.said(key); value != "" && value != noQuantity && !quantityForm.MatchString(value) {
-				return fmt.Errorf("ackproxy.io/%s must be a quantity, such as 100m for cpu or 128Mi for memory, or none", key)
+			if value := p.ackproxyAnnotation(key); value != "" && value != noQuantity &&
+				!quantityForm.MatchString(value) {
+				return fmt.Errorf(
+					"ackproxy.io/%s must be a quantity, such as 100m for cpu or 128Mi for memory, or none", key)
 			}
 		}
-		if exceeds(p.said(name+"-request"), p.said(name+"-limit")) {
-			return fmt.Errorf("ackproxy.io/%[1]s-request is above ackproxy.io/%[1]s-limit. Lower the request, or raise the limit", name)
+
+		if quantityExceeds(p.ackproxyAnnotation(name+"-request"), p.ackproxyAnnotation(name+"-limit")) {
+			return fmt.Errorf(
+				"ackproxy.io/%[1]s-request is above ackproxy.io/%[1]s-limit. Lower the request, or raise the limit",
+				name)
 		}
 	}
-	if exceeds(leastMemory, p.said("memory-limit")) {
-		return fmt.Errorf("ackproxy.io/memory-limit is below %s, which the sidecar needs. Write it with its unit, as in 128Mi", leastMemory)
+
+	if quantityExceeds(minMemoryLimit, p.ackproxyAnnotation("memory-limit")) {
+		return fmt.Errorf(
+			"ackproxy.io/memory-limit is below %s, which the sidecar needs. Write it with its unit, as in 128Mi",
+			minMemoryLimit)
 	}
 	return nil
 }

@@ -23,105 +23,124 @@ const (
 	adminPortName    = "ackproxy-admin"
 )
 
-// addSidecar puts the sidecar before the init containers of the application, so that they can use it. Each step is idempotent.
+// addSidecar puts the sidecar before the init containers of the application, so that they can use it. Each step is
+// idempotent.
 func (p *pod) addSidecar() {
-	if !p.updating {
-		p.sidecar = clone(p.values.container).(object)
+	if !p.alreadyInjected {
+		p.sidecar = deepCopy(p.values.container).(object)
 		p.sidecar["restartPolicy"] = "Always"
-		prepend(p.spec, "initContainers", p.sidecar)
-		for _, volume := range objects(clone(p.values.volumes)) {
-			put(p.spec, "volumes", "name", volume)
+		prependToList(p.spec, "initContainers", p.sidecar)
+		for _, volume := range objectList(deepCopy(p.values.volumes)) {
+			upsertInList(p.spec, "volumes", "name", volume)
 		}
-		if p.ownState != nil {
-			put(p.spec, "volumes", "name", p.ownState)
+		if p.customStateVolume != nil {
+			upsertInList(p.spec, "volumes", "name", p.customStateVolume)
 		}
 	}
-	p.sidecar["image"] = cmp.Or(p.said("image"), p.options.Image, text(p.sidecar, "image"))
+
+	p.sidecar["image"] = cmp.Or(p.ackproxyAnnotation("image"), p.options.Image, stringField(p.sidecar, "image"))
 	p.setUpstream()
-	p.avoidPorts()
-	p.addTLS()
-	p.addRules()
-	if p.hosts { // the /etc/hosts file of the pod would lead the sidecar to itself
-		put(p.sidecar, "volumeMounts", "mountPath", object{"name": "ackproxy-pod", "mountPath": "/etc/hosts", "subPath": "hosts", "readOnly": true})
-		for _, broker := range brokers(p.upstream) {
-			p.set(listenVariable, "127.0.0.1:"+strconv.Itoa(port(broker)))
+	p.avoidPortConflicts()
+	p.addUpstreamTLS()
+	p.mountRules()
+
+	if p.usesHostAliases { // the /etc/hosts file of the pod would lead the sidecar to itself
+		upsertInList(p.sidecar, "volumeMounts", "mountPath", object{
+			"name":      "ackproxy-pod",
+			"mountPath": "/etc/hosts",
+			"subPath":   "hosts",
+			"readOnly":  true,
+		})
+		for _, broker := range splitBrokerList(p.upstream) {
+			p.setSidecarEnv(listenVariable, "127.0.0.1:"+strconv.Itoa(parsePort(broker)))
 		}
 	}
-	p.describePod()
+
+	p.setLifecycleEnv()
 	p.setResources()
 	for _, key := range slices.Sorted(maps.Keys(p.annotations)) {
 		if name, ok := strings.CutPrefix(key, settingPrefix); ok {
-			p.set(variableOf(name), text(p.annotations, key))
+			p.setSidecarEnv(envNameForSetting(name), stringField(p.annotations, key))
 		}
 	}
-	if !p.updating {
-		prepend(p.sidecar, "ports", object{"name": adminPortName})
+
+	if !p.alreadyInjected {
+		prependToList(p.sidecar, "ports", object{"name": adminPortName})
 	}
-	last(named(p.sidecar["ports"], adminPortName))["containerPort"] = json.Number(strconv.Itoa(port(p.setting(adminVariable))))
-	p.sizeVolume()
+
+	lastOrNil(filterByName(p.sidecar["ports"], adminPortName))["containerPort"] = json.Number(
+		strconv.Itoa(parsePort(p.sidecarEnv(adminVariable))))
+	p.growStateVolume()
 	p.markSafeToEvict()
 }
 
-// describePod tells the sidecar how long it has after SIGTERM, and whether its files end with the pod. Users may have
-// replaced the volume.
-func (p *pod) describePod() {
+// setLifecycleEnv tells the sidecar how long it has after SIGTERM, and whether its files end with the pod. Users may
+// have replaced the volume.
+func (p *pod) setLifecycleEnv() {
 	const defaultGracePeriod = "30" // of Kubernetes
-	if !p.values.sets("drain.grace_period") {
-		p.set("ACKPROXY_DRAIN_GRACE_PERIOD", cmp.Or(text(p.spec, "terminationGracePeriodSeconds"), defaultGracePeriod)+"s")
+	if !p.values.hasSetting("drain.grace_period") {
+		p.setSidecarEnv("ACKPROXY_DRAIN_GRACE_PERIOD",
+			cmp.Or(stringField(p.spec, "terminationGracePeriodSeconds"), defaultGracePeriod)+"s")
 	}
-	state := last(named(p.spec["volumes"], stateVolume))
-	p.set("ACKPROXY_STATE_EPHEMERAL", strconv.FormatBool(state["emptyDir"] != nil || state["ephemeral"] != nil))
+	state := lastOrNil(filterByName(p.spec["volumes"], stateVolume))
+	p.setSidecarEnv("ACKPROXY_STATE_EPHEMERAL",
+		strconv.FormatBool(state["emptyDir"] != nil || state["ephemeral"] != nil))
 }
 
-// variableOf returns the environment variable of a setting.
-func variableOf(setting string) string {
+// envNameForSetting returns the environment variable of a setting.
+func envNameForSetting(setting string) string {
 	return config.Prefix + strings.ToUpper(strings.ReplaceAll(setting, ".", "_"))
 }
 
-// configures reports whether the values or an annotation have a setting.
-func (p *pod) configures(setting string) bool {
-	return p.values.sets(setting) || text(p.annotations, settingPrefix+setting) != ""
+// hasSetting reports whether the values or an annotation have a setting.
+func (p *pod) hasSetting(setting string) bool {
+	return p.values.hasSetting(setting) || stringField(p.annotations, settingPrefix+setting) != ""
 }
 
-func (p *pod) set(name, value string) {
-	if name == upstreamVariable && len(p.upstreams()) > 1 {
+func (p *pod) setSidecarEnv(name, value string) {
+	if name == upstreamVariable && len(p.upstreamEnvEntries()) > 1 {
 		p.replaceUpstreams()
 	}
-	put(p.sidecar, "env", "name", object{"name": name, "value": value})
+	upsertInList(p.sidecar, "env", "name", object{"name": name, "value": value})
 }
 
-func (p *pod) setting(name string) string { return text(last(named(p.sidecar["env"], name)), "value") }
+func (p *pod) sidecarEnv(name string) string {
+	return stringField(lastOrNil(filterByName(p.sidecar["env"], name)), "value")
+}
 
-// address returns the address that the application connects to.
-func (p *pod) address() string { return "127.0.0.1:" + strconv.Itoa(port(p.setting(listenVariable))) }
+// sidecarAddress returns the address that the application connects to.
+func (p *pod) sidecarAddress() string {
+	return "127.0.0.1:" + strconv.Itoa(parsePort(p.sidecarEnv(listenVariable)))
+}
 
-// port returns the port of an address, or 0.
-func port(address string) int {
+// parsePort returns the port of an address, or 0.
+func parsePort(address string) int {
 	n, _ := strconv.Atoi(address[strings.LastIndex(address, ":")+1:])
 	return n
 }
 
 // declaredPorts returns the TCP ports that the other containers declare.
 func (p *pod) declaredPorts() (all []int) {
-	for _, c := range append(objects(p.spec["initContainers"]), p.containers...) {
-		for _, declared := range objects(c["ports"]) {
-			if text(c, "name") != "ackproxy" && cmp.Or(text(declared, "protocol"), "TCP") == "TCP" {
-				all = append(all, port(text(declared, "containerPort")))
+	for _, c := range append(objectList(p.spec["initContainers"]), p.containers...) {
+		for _, declared := range objectList(c["ports"]) {
+			if stringField(c, "name") != "ackproxy" && cmp.Or(stringField(declared, "protocol"), "TCP") == "TCP" {
+				all = append(all, parsePort(stringField(declared, "containerPort")))
 			}
 		}
 	}
 	return all
 }
 
-// avoidPorts moves a default port that the application declares to the next free one. Annotations are applied later.
-func (p *pod) avoidPorts() {
+// avoidPortConflicts moves a default port that the application declares to the next free one. Annotations are applied
+// later.
+func (p *pod) avoidPortConflicts() {
 	const tries = 8 // from 19092, the next one would be the port of broker 0
 	taken := p.declaredPorts()
 	for _, name := range []string{adminVariable, listenVariable} {
-		address := p.setting(name)
-		for n := port(address); n > 0 && n < port(address)+tries; n++ {
+		address := p.sidecarEnv(name)
+		for n := parsePort(address); n > 0 && n < parsePort(address)+tries; n++ {
 			if !slices.Contains(taken, n) {
-				p.set(name, address[:strings.LastIndex(address, ":")+1]+strconv.Itoa(n))
+				p.setSidecarEnv(name, address[:strings.LastIndex(address, ":")+1]+strconv.Itoa(n))
 				break
 			}
 		}
@@ -137,46 +156,48 @@ var (
 	tlsScheme      = regexp.MustCompile(`(?i)(ssl|tls)[^,\s]*://`)
 )
 
-func (p *pod) addTLS() {
-	ca := caForm.FindStringSubmatch(p.said("ca"))
-	cert := clientCertForm.FindStringSubmatch(p.said("client-cert"))
-	if ca != nil || cert != nil || p.speaksTLS() {
-		p.set(tlsVariable, "true")
+func (p *pod) addUpstreamTLS() {
+	ca := caForm.FindStringSubmatch(p.ackproxyAnnotation("ca"))
+	cert := clientCertForm.FindStringSubmatch(p.ackproxyAnnotation("client-cert"))
+	if ca != nil || cert != nil || p.appUsesTLS() {
+		p.setSidecarEnv(tlsVariable, "true")
 	}
 	if ca != nil {
-		p.set("ACKPROXY_UPSTREAM_TLS_CA", "/secrets/kafka/"+cmp.Or(ca[3], "ca.crt"))
-		p.mount("kafka", ca[1], ca[2])
+		p.setSidecarEnv("ACKPROXY_UPSTREAM_TLS_CA", "/secrets/kafka/"+cmp.Or(ca[3], "ca.crt"))
+		p.mountInSidecar("kafka", ca[1], ca[2])
 	}
+
 	if cert != nil {
 		stem := cmp.Or(cert[2], "tls")
-		p.set("ACKPROXY_UPSTREAM_TLS_CERT", "/secrets/client/"+cmp.Or(cert[3], stem+".crt"))
-		p.set("ACKPROXY_UPSTREAM_TLS_KEY", "/secrets/client/"+cmp.Or(cert[4], stem+".key"))
-		p.mount("client", "secret", cert[1])
+		p.setSidecarEnv("ACKPROXY_UPSTREAM_TLS_CERT", "/secrets/client/"+cmp.Or(cert[3], stem+".crt"))
+		p.setSidecarEnv("ACKPROXY_UPSTREAM_TLS_KEY", "/secrets/client/"+cmp.Or(cert[4], stem+".key"))
+		p.mountInSidecar("client", "secret", cert[1])
 	}
 }
 
-// addRules mounts the whole ConfigMap, because the kubelet does not update a file that is mounted by itself.
-func (p *pod) addRules() {
-	if from := caForm.FindStringSubmatch(p.said("rules")); from != nil {
-		p.set("ACKPROXY_RULES", "/secrets/rules/"+cmp.Or(from[3], "rules.yaml"))
-		p.mount("rules", from[1], from[2])
+// mountRules mounts the whole ConfigMap, because the kubelet does not update a file that is mounted by itself.
+func (p *pod) mountRules() {
+	if from := caForm.FindStringSubmatch(p.ackproxyAnnotation("rules")); from != nil {
+		p.setSidecarEnv("ACKPROXY_RULES", "/secrets/rules/"+cmp.Or(from[3], "rules.yaml"))
+		p.mountInSidecar("rules", from[1], from[2])
 	}
 }
 
-func (p *pod) upstreamTLS() bool {
-	return p.setting(tlsVariable) == "true" || tlsScheme.MatchString(p.setting(upstreamVariable))
+func (p *pod) usesUpstreamTLS() bool {
+	return p.sidecarEnv(tlsVariable) == "true" || tlsScheme.MatchString(p.sidecarEnv(upstreamVariable))
 }
 
-// mount shows a Secret or ConfigMap to the sidecar alone, in /secrets/dir.
-func (p *pod) mount(dir, kind, name string) {
-	mount, volume := secretFiles(dir, kind, name)
-	put(p.sidecar, "volumeMounts", "mountPath", mount)
-	put(p.spec, "volumes", "name", volume)
+// mountInSidecar shows a Secret or ConfigMap to the sidecar alone, in /secrets/dir.
+func (p *pod) mountInSidecar(dir, kind, name string) {
+	mount, volume := newSecretMountAndVolume(dir, kind, name)
+	upsertInList(p.sidecar, "volumeMounts", "mountPath", mount)
+	upsertInList(p.spec, "volumes", "name", volume)
 }
 
-// secretFiles returns the mount and the volume for a Secret or ConfigMap in /secrets/dir. The volume is optional, so that the
-// sidecar itself refuses a missing file. A pod that waits for a volume has no address, so Prometheus would not miss it.
-func secretFiles(dir, kind, name string) (mount, volume object) {
+// newSecretMountAndVolume returns the mount and the volume for a Secret or ConfigMap in /secrets/dir. The volume is
+// optional, so that the sidecar itself refuses a missing file. A pod that waits for a volume has no address, so
+// Prometheus would not miss it.
+func newSecretMountAndVolume(dir, kind, name string) (mount, volume object) {
 	mount = object{"name": "ackproxy-" + dir, "mountPath": "/secrets/" + dir, "readOnly": true}
 	if kind == "configmap" {
 		return mount, object{"name": "ackproxy-" + dir, "configMap": object{"name": name, "optional": true}}
@@ -186,48 +207,50 @@ func secretFiles(dir, kind, name string) (mount, volume object) {
 
 func (p *pod) addPullSecrets() (warnings []string) {
 	var names []string
-	for _, secret := range objects(p.values.all["imagePullSecrets"]) {
-		names = append(names, text(secret, "name"))
+	for _, secret := range objectList(p.values.merged["imagePullSecrets"]) {
+		names = append(names, stringField(secret, "name"))
 	}
-	names = append(names, strings.Fields(strings.ReplaceAll(p.said("image-pull-secrets"), ",", " "))...)
+
+	names = append(names, strings.Fields(strings.ReplaceAll(p.ackproxyAnnotation("image-pull-secrets"), ",", " "))...)
 	for _, name := range names {
-		if objects(p.spec["imagePullSecrets"]) == nil { // the admission policy runs after Kubernetes has added them
+		if objectList(p.spec["imagePullSecrets"]) == nil { // the admission policy runs after Kubernetes has added them
 			warnings = []string{"a pod with imagePullSecrets does not get the pull secrets of its service account. If the application needs them, add them to ackproxy.io/image-pull-secrets"}
 		}
-		put(p.spec, "imagePullSecrets", "name", object{"name": name})
+		upsertInList(p.spec, "imagePullSecrets", "name", object{"name": name})
 	}
 	return warnings
 }
 
 var (
-	dlqPolicy = regexp.MustCompile(`(?:builtin|stock)\W+dlq`)
-	maxBytes  = regexp.MustCompile(`max_bytes\W+([0-9]+ *(?:[KMG]iB)?)`)
+	dlqPolicy       = regexp.MustCompile(`(?:builtin|stock)\W+dlq`)
+	maxBytesSetting = regexp.MustCompile(`max_bytes\W+([0-9]+ *(?:[KMG]iB)?)`)
 )
 
-// extraDisk returns an upper bound in MiB for the files that the settings add: 1 GiB for each spool, and every
+// extraDiskMiB returns an upper bound in MiB for the files that the settings add: 1 GiB for each spool, and every
 // max_bytes. The admission policy cannot parse YAML, and a size limit that is too high reserves nothing.
-func (p *pod) extraDisk() int64 {
-	policies := p.said("config") + " " + p.setting("ACKPROXY_EXTRA_POLICY")
-	for _, e := range objects(p.sidecar["env"]) {
-		if strings.HasSuffix(text(e, "name"), "_MAX_BYTES") {
-			policies += "\nmax_bytes: " + text(e, "value")
+func (p *pod) extraDiskMiB() int64 {
+	policies := p.ackproxyAnnotation("config") + " " + p.sidecarEnv("ACKPROXY_EXTRA_POLICY")
+	for _, e := range objectList(p.sidecar["env"]) {
+		if strings.HasSuffix(stringField(e, "name"), "_MAX_BYTES") {
+			policies += "\nmax_bytes: " + stringField(e, "value")
 		}
 	}
+
 	extra := 1024 * int64(len(dlqPolicy.FindAllString(policies, -1)))
-	for _, m := range maxBytes.FindAllStringSubmatch(policies, -1) {
+	for _, m := range maxBytesSetting.FindAllStringSubmatch(policies, -1) {
 		size, _ := settings.ParseSize(m[1]) // the sidecar reports a size that is too large
 		extra += (size + 1<<20 - 1) >> 20
 	}
 	return extra
 }
 
-// sizeVolume raises the limit of the state volume, because Kubernetes evicts a pod that exceeds it. A volume that the
-// user has enlarged or replaced stays.
-func (p *pod) sizeVolume() {
-	state := child(last(named(p.spec["volumes"], stateVolume)), "emptyDir")
-	base, _ := mebibytes(p.values.stateSize())
-	need := base + p.extraDisk()
-	size, ok := mebibytes(text(state, "sizeLimit"))
+// growStateVolume raises the limit of the state volume, because Kubernetes evicts a pod that exceeds it. A volume that
+// the user has enlarged or replaced stays.
+func (p *pod) growStateVolume() {
+	state := childObject(lastOrNil(filterByName(p.spec["volumes"], stateVolume)), "emptyDir")
+	base, _ := parseMebibytes(p.values.stateSize())
+	need := base + p.extraDiskMiB()
+	size, ok := parseMebibytes(stringField(state, "sizeLimit"))
 	if ok && size < need {
 		state["sizeLimit"] = strconv.FormatInt(need, 10) + "Mi"
 	}

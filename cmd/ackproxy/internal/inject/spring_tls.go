@@ -14,36 +14,37 @@ var (
 	tlsInConfig        = regexp.MustCompile(`\b(tls|kafka_client):`)
 )
 
-// normalizeName spells the name of a variable in one of the ways that Spring takes for equal.
-func normalizeName(name string) string { return letters.Replace(strings.ToUpper(name)) }
+// normalizeEnvName spells the name of a variable in one of the ways that Spring takes for equal.
+func normalizeEnvName(name string) string { return separatorRemover.Replace(strings.ToUpper(name)) }
 
 func isGeneralSpringProtocol(name string) bool {
-	match := springProtocolName.FindStringSubmatch(normalizeName(name))
+	match := springProtocolName.FindStringSubmatch(normalizeEnvName(name))
 	return match != nil && match[1] == ""
 }
 
 // springMayKeepTLS reports whether redirecting Spring's general address could lead a client with TLS to the sidecar's
 // plaintext port, although the user has chosen another variable. The template inject.springTLS decides the same.
 func (p *pod) springMayKeepTLS(container object) bool {
-	if p.said("variable") == "" || p.servesTLS() || !p.redirectsSpring(container) {
+	if p.ackproxyAnnotation("variable") == "" || p.sidecarServesTLS() || !p.redirectsSpring(container) {
 		return false
 	}
 
-	env := p.environment(container)
+	env := p.resolveEnv(container)
 	var names []string
 	for name := range env {
-		names = append(names, normalizeName(name))
+		names = append(names, normalizeEnvName(name))
 	}
 
 	usesTLS := p.brokersMayUseTLS()
 	// Without a general variable, the protocol is in a file that the injection cannot change.
-	hasGeneralProtocol := p.said("protocol") != "" && isGeneralSpringProtocol(p.protocolVariable())
+	hasGeneralProtocol := p.ackproxyAnnotation("protocol") != "" && isGeneralSpringProtocol(p.protocolVariable())
 	allBecomePlaintext := true
 	for name, v := range env {
-		match := springProtocolName.FindStringSubmatch(normalizeName(name))
-		hasOwnAddress := match != nil && match[1] != "" && slices.Contains(names, "SPRINGKAFKA"+match[1]+"BOOTSTRAPSERVERS")
+		match := springProtocolName.FindStringSubmatch(normalizeEnvName(name))
+		hasOwnAddress := match != nil && match[1] != "" &&
+			slices.Contains(names, "SPRINGKAFKA"+match[1]+"BOOTSTRAPSERVERS")
 		usesGeneralAddress := match != nil && !hasOwnAddress
-		if (usesGeneralAddress || p.isProtocol(name)) && tlsProtocol.MatchString(v.value) {
+		if (usesGeneralAddress || p.isProtocolVariable(name)) && tlsProtocol.MatchString(v.value) {
 			usesTLS = true
 		}
 		if usesGeneralAddress {
@@ -51,45 +52,49 @@ func (p *pod) springMayKeepTLS(container object) bool {
 			allBecomePlaintext = allBecomePlaintext && p.becomesPlaintext(container, name, v)
 		}
 	}
+
 	return usesTLS && !(hasGeneralProtocol && allBecomePlaintext)
 }
 
 // becomesPlaintext reports whether a variable names a protocol without TLS after the injection.
-func (p *pod) becomesPlaintext(container object, name string, v variable) bool {
-	if referenced, ok := strings.CutPrefix(text(v.entry, "value"), "$("); ok {
-		if p.isProtocol(strings.TrimSuffix(referenced, ")")) {
+func (p *pod) becomesPlaintext(container object, name string, v envVar) bool {
+	if referenced, ok := strings.CutPrefix(stringField(v.entry, "value"), "$("); ok {
+		if p.isProtocolVariable(strings.TrimSuffix(referenced, ")")) {
 			return true
 		}
 	}
-	return p.protocols(container)[name] != "" || plaintextProtocol.MatchString(v.value)
+	return p.protocolsByVariable(container)[name] != "" || plaintextProtocol.MatchString(v.value)
 }
 
 // brokersMayUseTLS reports whether the sidecar's settings suggest TLS. It works before the sidecar is added.
 func (p *pod) brokersMayUseTLS() bool {
-	inValues := text(last(named(p.values.container["env"], tlsVariable)), "value")
-	isEnabled := cmp.Or(text(p.annotations, settingPrefix+"upstream.tls.enabled"), inValues) == "true"
-	hasFiles := p.said("ca") != "" || p.said("client-cert") != "" || p.configures("kafka_client.properties")
-	isAnnotated := tlsProtocol.MatchString(p.said("protocol")) || tlsInConfig.MatchString(p.said("config"))
-	hasScheme := slices.ContainsFunc(append(p.addresses(), p.upstream), tlsScheme.MatchString)
+	inValues := stringField(lastOrNil(filterByName(p.values.container["env"], tlsVariable)), "value")
+	isEnabled := cmp.Or(stringField(p.annotations, settingPrefix+"upstream.tls.enabled"), inValues) == "true"
+	hasFiles := p.ackproxyAnnotation("ca") != "" || p.ackproxyAnnotation("client-cert") != "" ||
+		p.hasSetting("kafka_client.properties")
+	isAnnotated := tlsProtocol.MatchString(p.ackproxyAnnotation("protocol")) ||
+		tlsInConfig.MatchString(p.ackproxyAnnotation("config"))
+	hasScheme := slices.ContainsFunc(append(p.bootstrapAddresses(), p.upstream), tlsScheme.MatchString)
 
-	return isEnabled || hasFiles || isAnnotated || hasScheme || p.upstreamTLS()
+	return isEnabled || hasFiles || isAnnotated || hasScheme || p.usesUpstreamTLS()
 }
 
-// leaveSpringAlone keeps Spring's general address and protocol, and undoes what an earlier injection did to them.
-func (p *pod) leaveSpringAlone(original *pod) {
+// undoSpringRedirect keeps Spring's general address and protocol, and undoes what an earlier injection did to them.
+func (p *pod) undoSpringRedirect(original *pod) {
 	p.others.springContainers = nil
 	p.others.springKeepsTLS = true
 
 	for i, container := range p.containers {
 		var entries []any
-		for _, entry := range objects(container["env"]) {
-			if name := text(entry, "name"); name == springVariable || isGeneralSpringProtocol(name) {
-				entry = last(named(original.containers[i]["env"], name))
+		for _, entry := range objectList(container["env"]) {
+			if name := stringField(entry, "name"); name == springVariable || isGeneralSpringProtocol(name) {
+				entry = lastOrNil(filterByName(original.containers[i]["env"], name))
 			}
 			if entry != nil {
-				entries = append(entries, clone(entry))
+				entries = append(entries, deepCopy(entry))
 			}
 		}
+
 		if entries != nil {
 			container["env"] = entries
 		}

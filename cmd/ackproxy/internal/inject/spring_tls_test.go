@@ -15,6 +15,7 @@ spec:
         - {name: SPRING_KAFKA_SECURITY_PROTOCOL, value: SSL}
         - {name: SPRING_KAFKA_PRODUCER_SECURITY_PROTOCOL, value: SSL}
 `
+
 	redirected := mustInject(t, pod).Manifest
 	contains(t, describe(t, redirected), "app "+springVariable+"=127.0.0.1:19092")
 
@@ -22,8 +23,9 @@ spec:
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	annotated := mustMean(t, redirected)
-	ensure(ensure(annotated, "metadata"), "annotations")["ackproxy.io/variable"] = defaultVariable
+	ensureChild(ensureChild(annotated, "metadata"), "annotations")["ackproxy.io/variable"] = defaultVariable
 
 	for manifest, options := range map[string]Options{
 		pod:                {Values: values},
@@ -35,7 +37,8 @@ spec:
 			if err != nil {
 				t.Fatal(err)
 			}
-			contains(t, describe(t, result.Manifest), "app "+springVariable+"=a:1", "app SPRING_KAFKA_SECURITY_PROTOCOL=SSL")
+			contains(t, describe(t, result.Manifest), "app "+springVariable+"=a:1",
+				"app SPRING_KAFKA_SECURITY_PROTOCOL=SSL")
 			manifest = string(result.Manifest)
 		}
 	}

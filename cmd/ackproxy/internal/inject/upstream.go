@@ -7,40 +7,45 @@ import (
 	"strings"
 )
 
-// withoutNumbers matches the images that read only ACKPROXY_UPSTREAM_BOOTSTRAP itself.
-var withoutNumbers = regexp.MustCompile(`:v?0[.][1-5][.][0-9]+(@.*)?$`)
+// imageWithoutNumberedUpstreams matches the images that read only ACKPROXY_UPSTREAM_BOOTSTRAP itself.
+var imageWithoutNumberedUpstreams = regexp.MustCompile(`:v?0[.][1-5][.][0-9]+(@.*)?$`)
 
-func isUpstream(e object) bool { return strings.HasPrefix(text(e, "name"), upstreamVariable) }
+func isUpstreamEnvEntry(e object) bool {
+	return strings.HasPrefix(stringField(e, "name"), upstreamVariable)
+}
 
-// upstreams returns the entries of the sidecar's env that may have Kafka's address.
-func (p *pod) upstreams() []object {
-	return slices.DeleteFunc(objects(p.sidecar["env"]), func(e object) bool { return !isUpstream(e) })
+// upstreamEnvEntries returns the entries of the sidecar's env that may have Kafka's address.
+func (p *pod) upstreamEnvEntries() []object {
+	return slices.DeleteFunc(objectList(p.sidecar["env"]), func(e object) bool { return !isUpstreamEnvEntry(e) })
 }
 
 func (p *pod) replaceUpstreams(entries ...any) {
-	drop(p.sidecar, "env", isUpstream)
-	prepend(p.sidecar, "env", entries...)
+	removeFromList(p.sidecar, "env", isUpstreamEnvEntry)
+	prependToList(p.sidecar, "env", entries...)
 }
 
-// usesEnvFrom reports whether the sidecar takes Kafka's address from the application's envFrom.
-func (p *pod) usesEnvFrom() bool {
-	entries := p.upstreams()
+// upstreamComesFromEnvFrom reports whether the sidecar takes Kafka's address from the application's envFrom.
+func (p *pod) upstreamComesFromEnvFrom() bool {
+	entries := p.upstreamEnvEntries()
 	only := p.envFromSources()
-	return len(entries) > 1 || len(entries) == 1 && len(only) == 1 && equal(entries[0]["valueFrom"], required(only[0]))
+	return len(entries) > 1 ||
+		(len(entries) == 1 && len(only) == 1 && equalJSON(entries[0]["valueFrom"], asRequiredKeyRef(only[0])))
 }
 
 // setUpstream gives the sidecar the address of Kafka.
 func (p *pod) setUpstream() {
-	direct := slices.IndexFunc(p.given, func(e object) bool { return !p.updating || text(e, "value") != p.address() })
+	direct := slices.IndexFunc(p.bootstrapEntries, func(e object) bool {
+		return !p.alreadyInjected || stringField(e, "value") != p.sidecarAddress()
+	})
 	switch {
 	case p.upstream != "":
-		p.set(upstreamVariable, p.upstream)
-	case p.configures("upstream.bootstrap"):
+		p.setSidecarEnv(upstreamVariable, p.upstream)
+	case p.hasSetting("upstream.bootstrap"):
 	case direct >= 0:
-		e := clone(p.given[direct]).(object)
+		e := deepCopy(p.bootstrapEntries[direct]).(object)
 		e["name"] = upstreamVariable
 		p.replaceUpstreams(e)
-	case !p.updating || p.usesEnvFrom():
+	case !p.alreadyInjected || p.upstreamComesFromEnvFrom():
 		p.replaceUpstreams(p.envFromEntries()...)
 	}
 }
@@ -48,19 +53,19 @@ func (p *pod) setUpstream() {
 // envFromSources returns a valueFrom for each source that may have the address. Of two equal ones, the last stays.
 func (p *pod) envFromSources() (all []object) {
 	for _, c := range p.containers {
-		for _, source := range sources(c, p.variable) {
-			all = slices.DeleteFunc(all, func(earlier object) bool { return equal(earlier, source) })
+		for _, source := range envFromKeyRefs(c, p.bootstrapVariable) {
+			all = slices.DeleteFunc(all, func(earlier object) bool { return equalJSON(earlier, source) })
 			all = append(all, source)
 		}
 	}
 	return all
 }
 
-// required returns a valueFrom without which the kubelet does not start the container.
-func required(source object) object {
-	source = clone(source).(object)
+// asRequiredKeyRef returns a valueFrom without which the kubelet does not start the container.
+func asRequiredKeyRef(source object) object {
+	source = deepCopy(source).(object)
 	for kind := range source {
-		child(source, kind)["optional"] = false
+		childObject(source, kind)["optional"] = false
 	}
 	return source
 }
@@ -74,12 +79,13 @@ func (p *pod) envFromEntries() (env []any) {
 	case 0:
 		return nil
 	case 1:
-		return []any{object{"name": upstreamVariable, "valueFrom": required(all[0])}}
+		return []any{object{"name": upstreamVariable, "valueFrom": asRequiredKeyRef(all[0])}}
 	}
-	env = append(env, object{"name": upstreamVariable, "value": p.variable})
+
+	env = append(env, object{"name": upstreamVariable, "value": p.bootstrapVariable})
 	for i, source := range all {
 		name := upstreamVariable
-		if !withoutNumbers.MatchString(text(p.sidecar, "image")) {
+		if !imageWithoutNumberedUpstreams.MatchString(stringField(p.sidecar, "image")) {
 			name += "_" + strconv.Itoa(i+1)
 		}
 		env = append(env, object{"name": name, "valueFrom": source})

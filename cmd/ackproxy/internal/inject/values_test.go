@@ -23,10 +23,12 @@ func injectWith(t *testing.T, manifest string, values ...string) Result {
 	for _, text := range values {
 		in = append(in, File{"values.yaml", []byte(text)})
 	}
+
 	v, err := ReadValues(in...)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	r, err := Manifest([]byte(manifest), Options{Values: v})
 	if err != nil {
 		t.Fatalf("injection failed: %v\n%s", err, manifest)
@@ -73,13 +75,15 @@ func TestEveryValueOfTheChartIsKnown(t *testing.T) {
 	if err := json.Unmarshal([]byte(mustRead(t, chart+"values.schema.json")), &schema); err != nil {
 		t.Fatal(err)
 	}
+
 	all := object{}
 	for name, section := range schema.Properties {
 		all[name] = nil
 		for key := range section.Properties {
-			ensure(all, name)[key] = nil
+			ensureChild(all, name)[key] = nil
 		}
 	}
+
 	_, err := ReadValues(File{"values.yaml", []byte(toJSON(all))})
 	if len(all) < 10 || strings.Contains(fmt.Sprint(err), "unknown key") {
 		t.Errorf("chart values: got %d and error %v, want at least 10 and no unknown key", len(all), err)
@@ -117,20 +121,22 @@ func TestNoKeyTwice(t *testing.T) {
 	pods := strings.Split(mustRead(t, "testdata/cases.txt"), "---\n")
 	for _, pod := range append(pods, mustRead(t, "testdata/released.txt")) {
 		for _, r := range []Result{mustInject(t, pod), injectWith(t, pod, recipe)} {
-			spec := child(mustMean(t, r.Manifest), "spec")
+			spec := childObject(mustMean(t, r.Manifest), "spec")
 			once := func(list any, key string) {
 				seen := map[any]bool{}
-				for _, item := range objects(list) {
+				for _, item := range objectList(list) {
 					if seen[item[key]] {
 						t.Errorf("%v is there twice in\n%s", item[key], r.Manifest)
 					}
 					seen[item[key]] = true
 				}
 			}
+
 			once(spec["volumes"], "name")
 			once(spec["imagePullSecrets"], "name")
 			once(spec["hostAliases"], "ip")
-			for _, c := range append(objects(spec["initContainers"]), objects(spec["containers"])...) {
+
+			for _, c := range append(objectList(spec["initContainers"]), objectList(spec["containers"])...) {
 				once(c["env"], "name")
 				once(c["volumeMounts"], "mountPath")
 				once(c["ports"], "containerPort")

@@ -23,17 +23,26 @@ func searchModule(t *testing.T, s *search, only string, packages ...string) (str
 			func TestHollow(t *testing.T) { t.Run("case", TestSkips) }
 			func TestCases(t *testing.T) { t.Run("left", TestSkips); t.Run("good", TestGood) }
 			func TestThreads(t *testing.T) { if runtime.GOMAXPROCS(0) == 1 { t.Error("one thread") } }`)},
-		"plain/a_test.go":  {Data: []byte(`package a; import "testing"; func TestPlain(t *testing.T) { t.Fail() }`)},
-		"panics/a_test.go": {Data: []byte(`package a; import "testing"; func TestPanic(*testing.T) { go panic("early"); select {} }`)},
-		"exits/a_test.go":  {Data: []byte(`package a; import "testing"; func TestMain(*testing.M) {}; func TestA(*testing.T) {}`)},
-		"slow/a_test.go":   {Data: []byte(`package a; import ("testing"; "time"); func TestSlow(*testing.T) { time.Sleep(time.Second) }`)},
-		"leaves/a_test.go": {Data: []byte(`package a; import ("syscall"; "testing"); func TestA(*testing.T) {}; func TestB(*testing.T) { syscall.Exit(0) }`)},
+		"plain/a_test.go": {Data: []byte(`package a; import "testing"; func TestPlain(t *testing.T) { t.Fail() }`)},
+		"panics/a_test.go": {
+			Data: []byte(`package a; import "testing"; func TestPanic(*testing.T) { go panic("early"); select {} }`),
+		},
+		"exits/a_test.go": {
+			Data: []byte(`package a; import "testing"; func TestMain(*testing.M) {}; func TestA(*testing.T) {}`),
+		},
+		"slow/a_test.go": {
+			Data: []byte(`package a; import ("testing"; "time"); func TestSlow(*testing.T) { time.Sleep(time.Second) }`),
+		},
+		"leaves/a_test.go": {
+			Data: []byte(`package a; import ("syscall"; "testing"); func TestA(*testing.T) {}; func TestB(*testing.T) { syscall.Exit(0) }`),
+		},
 		"none/a.go":        {Data: []byte("package a")},
 		"broken/a_test.go": {Data: []byte("package a; var _ = nowhere")},
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	t.Chdir(dir)
 	var out strings.Builder
 	s.out = &out
@@ -43,10 +52,15 @@ func searchModule(t *testing.T, s *search, only string, packages ...string) (str
 }
 
 func TestNamesWhatFails(t *testing.T) {
-	out, err := searchModule(t, &search{length: 10 * testkit.Patience, rounds: 2, busy: 1}, "", "./threads", "./plain", "./panics")
+	out, err := searchModule(t, &search{
+		length: 10 * testkit.Patience,
+		rounds: 2,
+		busy:   1,
+	}, "", "./threads", "./plain", "./panics")
 	if err == nil {
 		t.Error("the search succeeds, want an error")
 	}
+
 	for _, want := range []string{
 		`Round 1: 2 packages with GOMAXPROCS=8 and 0 busy loops`,
 		`4 runs in \w+, of which 3 failed`,
@@ -59,6 +73,7 @@ func TestNamesWhatFails(t *testing.T) {
 			t.Errorf("no %q in:\n%s", want, out)
 		}
 	}
+
 	seeds := regexp.MustCompile(`-test.shuffle (\d+)\n(?:.*\n){3}FAIL threads: TestThreads, with seed (\d+), GOMAXPROCS=1 and 1 busy loops\n` +
 		`  GOMAXPROCS=1 make test ONLY=threads TESTFLAGS=-shuffle=(\d+)\n`).FindStringSubmatch(out)
 	if seeds == nil || seeds[1] != seeds[2] || seeds[1] != seeds[3] {
@@ -96,7 +111,8 @@ func TestEndsInTime(t *testing.T) {
 
 func TestNamesWhatHasNotRun(t *testing.T) {
 	out, err := searchModule(t, &search{length: time.Second}, "slow plain")
-	if err == nil || !strings.Contains(err.Error(), "[plain]") && !strings.Contains(err.Error(), "no test has run") { // a busy machine may begin neither
+	// a busy machine may begin neither
+	if err == nil || !strings.Contains(err.Error(), "[plain]") && !strings.Contains(err.Error(), "no test has run") {
 		t.Errorf("the error is %v, want it to name the package for which no time was left\n%s", err, out)
 	}
 }

@@ -34,10 +34,12 @@ func (s *suite) compile(ctx context.Context, parent string) error {
 	if s.program != "" {
 		return nil
 	}
+
 	dir, err := os.MkdirTemp(parent, "")
 	if err != nil {
 		return err
 	}
+
 	program := filepath.Join(dir, path.Base(s.dir)+".test")
 	out, err := exec.CommandContext(ctx, "go", "test", "-c", "-vet=off", "-o", program, "./"+s.dir).CombinedOutput()
 	if err != nil {
@@ -46,12 +48,13 @@ func (s *suite) compile(ctx context.Context, parent string) error {
 	if _, err := os.Stat(program); err != nil {
 		return fmt.Errorf("%s has no tests", s.dir)
 	}
+
 	s.program = program
 	return nil
 }
 
-// pattern returns the value of -test.run.
-func (s *suite) pattern() string {
+// runPattern returns the value of -test.run.
+func (s *suite) runPattern() string {
 	if s.test == "" {
 		return ""
 	}
@@ -60,8 +63,8 @@ func (s *suite) pattern() string {
 
 var testResult = regexp.MustCompile(`--- (PASS|SKIP): (\S+) `)
 
-// hasPassedIn reports whether verbose output shows that its test has checked something, or without one, any test. Go lets a
-// test pass whose subtests were all skipped, so only tests without subtests count.
+// hasPassedIn reports whether verbose output shows that its test has checked something, or without one, any test. Go
+// lets a test pass whose subtests were all skipped, so only tests without subtests count.
 func (s *suite) hasPassedIn(output []byte) bool {
 	results := testResult.FindAllStringSubmatch(string(output), -1)
 	return slices.ContainsFunc(results, func(result []string) bool {
@@ -72,8 +75,8 @@ func (s *suite) hasPassedIn(output []byte) bool {
 	})
 }
 
-// chosenSuites returns a suite for each word of $ONLY.
-func chosenSuites(only string) (all []*suite) {
+// parseSelectedSuites returns a suite for each word of $ONLY.
+func parseSelectedSuites(only string) (all []*suite) {
 	for word := range strings.FieldsSeq(only) {
 		dir, test, _ := strings.Cut(word, ":")
 		all = append(all, &suite{dir: path.Clean(dir), test: test, chosen: true})
@@ -81,8 +84,8 @@ func chosenSuites(only string) (all []*suite) {
 	return all
 }
 
-// listed is a package as "go list" describes it.
-type listed struct {
+// listedPackage is a package as "go list" describes it.
+type listedPackage struct {
 	Dir, ImportPath                    string
 	Module                             struct{ Path string }
 	GoFiles, TestGoFiles, XTestGoFiles []string
@@ -97,8 +100,9 @@ func concurrentSuites(ctx context.Context, packages []string) (all []*suite, err
 	if err != nil {
 		return nil, fmt.Errorf("go list: %w", err)
 	}
+
 	for decoder := json.NewDecoder(bytes.NewReader(out)); decoder.More(); {
-		var p listed
+		var p listedPackage
 		if err := decoder.Decode(&p); err != nil {
 			return nil, fmt.Errorf("the output of go list: %w", err)
 		}
@@ -107,14 +111,15 @@ func concurrentSuites(ctx context.Context, packages []string) (all []*suite, err
 			all = append(all, &suite{dir: strings.TrimPrefix(p.ImportPath, p.Module.Path+"/")})
 		}
 	}
+
 	return all, nil
 }
 
-// starter matches the packages that start goroutines or processes for their users.
-var starter = regexp.MustCompile(`^os/exec$|/(httptest|kfake|kgo|testkit|clitest|policytest|gateway)$`)
+// concurrentImport matches the packages that start goroutines or processes for their users.
+var concurrentImport = regexp.MustCompile(`^os/exec$|/(httptest|kfake|kgo|testkit|clitest|policytest|gateway)$`)
 
-func (p *listed) isConcurrent() bool {
-	if slices.ContainsFunc(slices.Concat(p.Imports, p.TestImports, p.XTestImports), starter.MatchString) {
+func (p *listedPackage) isConcurrent() bool {
+	if slices.ContainsFunc(slices.Concat(p.Imports, p.TestImports, p.XTestImports), concurrentImport.MatchString) {
 		return true
 	}
 	return slices.ContainsFunc(slices.Concat(p.GoFiles, p.TestGoFiles, p.XTestGoFiles), func(name string) bool {
@@ -128,6 +133,7 @@ func startsGoroutines(name string) bool {
 	if err != nil {
 		return true // the compiler then says what is wrong
 	}
+
 	for node := range ast.Preorder(file) {
 		switch node := node.(type) {
 		case *ast.GoStmt:
@@ -138,5 +144,6 @@ func startsGoroutines(name string) bool {
 			}
 		}
 	}
+
 	return false
 }

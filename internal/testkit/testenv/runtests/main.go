@@ -3,8 +3,8 @@
 //
 //	runtests TARGET [flags of go test] PACKAGE...
 //
-// $ONLY replaces the packages with single tests, as in ONLY='proxy:TestOrder policy/dlq'. If $TEST_RESULTS names a file,
-// each result is appended to it, for the summary of a run with several targets.
+// $ONLY replaces the packages with single tests, as in ONLY='proxy:TestOrder policy/dlq'. If $TEST_RESULTS names a
+// file, each result is appended to it, for the summary of a run with several targets.
 package main
 
 import (
@@ -26,9 +26,11 @@ func main() {
 	if len(os.Args) < 3 {
 		log.Fatal("usage: runtests TARGET [flags of go test] PACKAGE...")
 	}
+
 	r := newReport(os.Stdout, os.Args[1])
-	err := run(r, os.Args[2:], os.Getenv("ONLY"))
-	r.summarize()
+	err := runTests(r, os.Args[2:], os.Getenv("ONLY"))
+	r.printSummary()
+
 	if file := os.Getenv("TEST_RESULTS"); file != "" {
 		err = errors.Join(err, r.appendResults(file))
 	}
@@ -39,21 +41,24 @@ func main() {
 
 var testFilter = regexp.MustCompile(`(^|[\s'"])--?(test\.)?(run|skip)=\S+`)
 
-// run runs all packages in args, or the tests in only.
-func run(r *report, args []string, only string) error {
+// runTests runs all packages in args, or the tests in only.
+func runTests(r *report, args []string, only string) error {
 	r.verbose = slices.Contains(args, "-v")
 	r.repeatAll = changesOrder(args)
 	if filter := testFilter.FindString(os.Getenv("GOFLAGS")); filter != "" {
-		err := fmt.Errorf("GOFLAGS has %s, which would hide tests; remove it, and choose tests with ONLY", strings.TrimSpace(filter))
+		err := fmt.Errorf("GOFLAGS has %s, which would hide tests; remove it, and choose tests with ONLY",
+			strings.TrimSpace(filter))
 		fmt.Fprintln(r.out, err)
 		return err
 	}
+
 	var err error
 	if only == "" {
-		err = goTest(r, args)
+		err = runGoTest(r, args)
 	} else {
 		err = runSelection(r, args, only)
 	}
+
 	switch {
 	case err != nil:
 		return err
@@ -64,6 +69,7 @@ func run(r *report, args []string, only string) error {
 	default:
 		return nil
 	}
+
 	fmt.Fprintln(r.out, err)
 	return err
 }
@@ -92,21 +98,23 @@ func runSelection(r *report, args []string, only string) error {
 		// A cached pass repeats nothing. The caller's flags come later, and so may ask for more runs.
 		selection := append([]string{"./" + pkg, "-count=1"}, flags...)
 		if !slices.Contains(tests[pkg], "") {
-			selection = append(selection, "-run", pattern(tests[pkg]))
+			selection = append(selection, "-run", runPattern(tests[pkg]))
 			r.selected[pkg] = tests[pkg]
 		}
+
 		ranBefore := len(r.ran)
-		err := goTest(r, selection)
+		err := runGoTest(r, selection)
 		if err == nil { // "go test" also succeeds if it runs nothing
 			err = checkRan(r, pkg, tests[pkg], len(r.ran) > ranBefore)
 		}
 		errs = append(errs, err)
 	}
+
 	return errors.Join(errs...)
 }
 
-// pattern returns the value of -run for tests, of which some may be subtests.
-func pattern(tests []string) string {
+// runPattern returns the value of -run for tests, of which some may be subtests.
+func runPattern(tests []string) string {
 	var each []string
 	for _, test := range tests {
 		each = append(each, "^"+strings.ReplaceAll(regexp.QuoteMeta(test), "/", "$/^")+"$")
@@ -118,34 +126,40 @@ func pattern(tests []string) string {
 func checkRan(r *report, pkg string, tests []string, anyRan bool) error {
 	var errs []error
 	for _, test := range tests {
-		name := testName{pkg, test}
-		if r.ran[name] || r.failed[name] || test == "" && anyRan {
+		name := testName{Package: pkg, Test: test}
+		if r.ran[name] || r.failed[name] || (test == "" && anyRan) {
 			continue
 		}
+
 		err := fmt.Errorf("ONLY: %s has not run, so check its package and name, and whether it needs a build tag", name)
 		if r.skipped[name] {
 			err = fmt.Errorf("ONLY: %s has skipped itself", name)
 		}
-		if r.needsTool[event{Package: pkg, Test: test}.name()] {
+		if r.needsTool[event{Package: pkg, Test: test}.topLevelName()] {
 			err = fmt.Errorf("ONLY: %s was left out; this runs it: make test-race ONLY='%[1]s' QUICK=0", name)
 		}
+
 		fmt.Fprintln(r.out, err)
 		errs = append(errs, err)
 	}
+
 	return errors.Join(errs...)
 }
 
-// goTest gives the events of one "go test" to the report.
-func goTest(r *report, args []string) error {
+// runGoTest gives the events of one "go test" to the report.
+func runGoTest(r *report, args []string) error {
 	cmd := exec.Command("go", append([]string{"test", "-json"}, args...)...)
 	cmd.Stderr = os.Stderr
+
 	// A test that starts make or runtests must not inherit the selection, or add to the results.
 	cmd.Env = append(os.Environ(), "ONLY=", "TESTFLAGS=", "TEST_RESULTS=", "MAKEFLAGS=")
 	if slices.Contains(args, "-race") {
-		// The race detector needs cgo. The programs that the tests build do not, and would be compiled once more with it.
+		// The race detector needs cgo. The programs that the tests build do not, and would be compiled once more with
+		// it.
 		cmd.Env = append(cmd.Env, "CGO_ENABLED=1")
 		cmd.Args = slices.Insert(cmd.Args, 2, "-exec=env CGO_ENABLED=0")
 	}
+
 	events, err := cmd.StdoutPipe()
 	if err == nil {
 		err = cmd.Start()
@@ -154,17 +168,18 @@ func goTest(r *report, args []string) error {
 		fmt.Fprintln(r.out, err)
 		return err
 	}
+
 	for decoder := json.NewDecoder(events); ; {
 		var e event
 		err := decoder.Decode(&e)
 		if err == io.EOF {
-			r.endRun()
+			r.finishOpenPackages()
 			return cmd.Wait()
 		}
 		if err != nil {
 			fmt.Fprintln(r.out, "the output of go test:", err)
 			return errors.Join(err, cmd.Process.Kill(), cmd.Wait())
 		}
-		r.add(e)
+		r.handleEvent(e)
 	}
 }

@@ -20,7 +20,8 @@ func inModule(t *testing.T, only string, flags ...string) (string, error) {
 		"a/a_test.go": {Data: []byte(`package a; import ("os"; "testing")
 			func TestPass(t *testing.T) { t.Log("noise") }
 			func TestSkip(t *testing.T) { t.Skip("` + testenv.SkipPrefix + `Kafka") }
-			func TestHollow(t *testing.T) { t.Run("case", func(t *testing.T) { t.Skip("` + testenv.SkipPrefix + `Java") }) }
+			func TestHollow(t *testing.T) { t.Run("case", func(t *testing.T) { t.Skip("` +
+			testenv.SkipPrefix + `Java") }) }
 			func TestCases(t *testing.T) { t.Run("good", func(*testing.T) {}); t.Run("left", func(t *testing.T) { t.Skip("not today") }) }
 			func TestFail(t *testing.T) { t.Run("case", func(t *testing.T) { t.Error("wrong value") }) }
 			func TestExit(t *testing.T) { t.Log("last words"); os.Exit(3) }`)},
@@ -46,19 +47,20 @@ func inModule(t *testing.T, only string, flags ...string) (string, error) {
 	}); err != nil {
 		t.Fatal(err)
 	}
+
 	t.Chdir(dir)
 	t.Setenv("TESTFLAGS", strings.Join(flags, " "))
 	clearVariables(t)
 	var out strings.Builder
 	r := newReport(&out, "test")
-	err := run(r, append([]string{"-vet=off", "./a", "./b", "./c"}, flags...), only)
-	r.summarize()
+	err := runTests(r, append([]string{"-vet=off", "./a", "./b", "./c"}, flags...), only)
+	r.printSummary()
 	return out.String(), err
 }
 
 // clearVariables removes those that the run of this test has.
 func clearVariables(t *testing.T) {
-	for _, variable := range variables() {
+	for _, variable := range testEnvAssignments() {
 		name, _, _ := strings.Cut(variable, "=")
 		t.Setenv(name, "")
 	}
@@ -78,7 +80,8 @@ func TestReportsEveryFailure(t *testing.T) {
 	if err == nil || strings.Contains(out, "noise") {
 		t.Errorf("got error %v, want a failure without the output of passing tests:\n%s", err, out)
 	}
-	wantTexts(t, out, "wrong value", "last words", "undefined: nowhere", "Kafka (1)", "s a:TestPass\n", "2 passed, 3 failed")
+	wantTexts(t, out, "wrong value", "last words", "undefined: nowhere", "Kafka (1)", "s a:TestPass\n",
+		"2 passed, 3 failed")
 	wantTexts(t, out, "a:TestCases/left", "not today")
 	if !strings.HasSuffix(out, "\n  make test ONLY='a b'\n") { // a has ended early
 		t.Errorf("the output does not end with the command that repeats the failures:\n%s", out)
@@ -87,7 +90,8 @@ func TestReportsEveryFailure(t *testing.T) {
 
 func TestLogLinesLeaveRoomForTheError(t *testing.T) {
 	r := newReport(io.Discard, "test")
-	r.noteFailure(event{Test: "TestFail"}, strings.Repeat("    a_test.go:5: noise\n", 20)+"    a_test.go:9: wrong value\n")
+	r.saveFailureExcerpt(event{Test: "TestFail"},
+		strings.Repeat("    a_test.go:5: noise\n", 20)+"    a_test.go:9: wrong value\n")
 	wantTexts(t, strings.Join(r.messages, "\n"), "TestFail: a_test.go:9: wrong value")
 }
 
@@ -177,13 +181,20 @@ func TestCountsEachRunThatFails(t *testing.T) {
 
 func TestNamesTheVariablesOfTheRun(t *testing.T) {
 	clearVariables(t)
-	for name, value := range map[string]string{"TESTFLAGS": "", "GOMAXPROCS": "1", "QUICK": "1", "E2E_DIRECT": "1", "E2E_CACHE": "cache"} {
+	for name, value := range map[string]string{
+		"TESTFLAGS":  "",
+		"GOMAXPROCS": "1",
+		"QUICK":      "1",
+		"E2E_DIRECT": "1",
+		"E2E_CACHE":  "cache",
+	} {
 		t.Setenv(name, value)
 	}
+
 	var out strings.Builder
 	r := newReport(&out, "test")
-	r.fail(event{Package: "a", Test: "TestFail"})
-	r.summarize()
+	r.handleFailure(event{Package: "a", Test: "TestFail"})
+	r.printSummary()
 	const set = "E2E_DIRECT='1' GOMAXPROCS='1' QUICK='1'\n"
 	wantTexts(t, out.String(), "1 failed, with "+set, "make test ONLY='a:TestFail' "+set)
 }

@@ -10,12 +10,12 @@ import (
 
 // repeatCommand returns the command that repeats what has failed.
 func (r *report) repeatCommand() string {
-	words := []string{"make", r.target, "ONLY=" + quote(strings.Join(sortedNames(r.repeat), " "))}
+	words := []string{"make", r.target, "ONLY=" + quoteForMake(strings.Join(sortedNames(r.repeat), " "))}
 	if flags := os.Getenv("TESTFLAGS"); flags != "" { // a failure can depend on them, as on -count
 		flags = strings.ReplaceAll(flags, "-shuffle=on", "-shuffle="+cmp.Or(r.seed, "on"))
-		words = append(words, "TESTFLAGS="+quote(flags))
+		words = append(words, "TESTFLAGS="+quoteForMake(flags))
 	}
-	return strings.Join(append(words, variables()...), " ") // make exports the variables on its command line
+	return strings.Join(append(words, testEnvAssignments()...), " ") // make exports the variables on its command line
 }
 
 var orderFlag = regexp.MustCompile(`(^| )--?(failfast|shuffle|count[= ]([2-9]|1\d))`)
@@ -25,19 +25,19 @@ func changesOrder(args []string) bool {
 	return orderFlag.MatchString(strings.Join(args, " "))
 }
 
-// variables returns the environment variables that change what tests check, as arguments of make.
-func variables() (set []string) {
+// testEnvAssignments returns the environment variables that change what tests check, as arguments of make.
+func testEnvAssignments() (set []string) {
 	for _, variable := range slices.Sorted(slices.Values(os.Environ())) {
 		name, value, _ := strings.Cut(variable, "=")
-		matters := name == "GOMAXPROCS" || name == "QUICK" || strings.HasPrefix(name, "E2E_") && name != "E2E_CACHE"
+		matters := name == "GOMAXPROCS" || name == "QUICK" || (strings.HasPrefix(name, "E2E_") && name != "E2E_CACHE")
 		if matters && value != "" {
-			set = append(set, name+"="+quote(value))
+			set = append(set, name+"="+quoteForMake(value))
 		}
 	}
 	return set
 }
 
-// quote protects a value from the shell, and from make.
-func quote(text string) string {
+// quoteForMake protects a value from the shell, and from make.
+func quoteForMake(text string) string {
 	return "'" + strings.NewReplacer("'", `'\''`, "$", "$$").Replace(text) + "'"
 }

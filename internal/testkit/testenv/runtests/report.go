@@ -30,9 +30,9 @@ type testName struct{ Package, Test string }
 // String returns the form that $ONLY takes.
 func (n testName) String() string { return strings.TrimSuffix(n.Package+":"+n.Test, ":") }
 
-func (e event) name() testName {
+func (e event) topLevelName() testName {
 	test, _, _ := strings.Cut(e.Test, "/")
-	return testName{strings.TrimPrefix(e.Package, modulePrefix), test}
+	return testName{Package: strings.TrimPrefix(e.Package, modulePrefix), Test: test}
 }
 
 // report prints the output of what fails, and collects the results.
@@ -51,7 +51,8 @@ type report struct {
 	leftOut   map[string]int     // tests by what they need
 	needsTool map[testName]bool  // tests and packages of which -short has left out something
 	skips     []string           // all other skips, with their reasons
-	// ran has the tests and subtests that have passed and checked something. skipped has the others, their parents and packages.
+	// ran has the tests and subtests that have passed and checked something. skipped has the others, their parents and
+	// packages.
 	ran, skipped map[testName]bool
 	subtestRan   map[testName]bool // by parent
 	open         map[testName]bool // started, and neither passed nor skipped
@@ -64,31 +65,46 @@ type report struct {
 }
 
 func newReport(out io.Writer, target string) *report {
-	return &report{out: out, target: target, output: map[string][]event{}, leftOut: map[string]int{},
-		ran: map[testName]bool{}, skipped: map[testName]bool{}, subtestRan: map[testName]bool{}, open: map[testName]bool{},
-		started: map[string]bool{}, running: map[string]bool{}, selected: map[string][]string{}, needsTool: map[testName]bool{},
-		failed: map[testName]bool{}, failedRuns: map[testName]int{}, finished: map[string]bool{}, repeat: map[testName]bool{}}
+	return &report{
+		out:        out,
+		target:     target,
+		output:     map[string][]event{},
+		leftOut:    map[string]int{},
+		ran:        map[testName]bool{},
+		skipped:    map[testName]bool{},
+		subtestRan: map[testName]bool{},
+		open:       map[testName]bool{},
+		started:    map[string]bool{},
+		running:    map[string]bool{},
+		selected:   map[string][]string{},
+		needsTool:  map[testName]bool{},
+		failed:     map[testName]bool{},
+		failedRuns: map[testName]int{},
+		finished:   map[string]bool{},
+		repeat:     map[testName]bool{},
+	}
 }
 
-func (r *report) add(e event) {
+func (r *report) handleEvent(e event) {
 	if e.Test != "" || e.Output == "PASS\n" {
 		r.started[e.Package] = true
 	}
 	if e.Test == "" && slices.Contains([]string{"pass", "skip", "fail"}, e.Action) {
 		delete(r.running, e.Package)
 	}
+
 	switch e.Action {
 	case "start":
 		r.running[e.Package] = true
 	case "build-output":
 		fmt.Fprint(r.out, e.Output)
 	case "run":
-		r.open[e.name()] = true
+		r.open[e.topLevelName()] = true
 	case "output":
 		if _, tool, found := strings.Cut(e.Output, testenv.SkipPrefix); found {
 			r.leftOut[strings.TrimSpace(tool)]++
-			r.needsTool[e.name()] = true
-			r.needsTool[testName{Package: e.name().Package}] = true
+			r.needsTool[e.topLevelName()] = true
+			r.needsTool[testName{Package: e.topLevelName().Package}] = true
 		}
 		if e.Test == "" && (e.Output == "PASS\n" || e.Output == "FAIL\n") {
 			r.finished[e.Package] = true
@@ -97,109 +113,122 @@ func (r *report) add(e event) {
 			r.output[e.Package] = append(r.output[e.Package], e)
 		}
 	case "pass", "skip":
-		r.pass(e)
+		r.handlePassOrSkip(e)
 	case "fail":
-		r.fail(e)
+		r.handleFailure(e)
 	}
 }
 
-// pass takes a test or package that has passed or was skipped.
-func (r *report) pass(e event) {
+// handlePassOrSkip takes a test or package that has passed or was skipped.
+func (r *report) handlePassOrSkip(e event) {
 	if e.Test == "" && e.Action == "pass" {
-		r.passPackage(e)
+		r.handlePackagePass(e)
 		return
 	}
+
 	isOwnResult := func(line event) bool { return line.Test == e.Test && strings.Contains(line.Output, "--- PASS: ") }
 	if e.Action == "pass" && !slices.ContainsFunc(r.output[e.Package], isOwnResult) {
-		return // the result of a process that has exited during the test; endRun takes it
+		return // the result of a process that has exited during the test; finishOpenPackages takes it
 	}
+
 	output := r.takeOutput(e)
 	if r.verbose {
 		fmt.Fprint(r.out, output)
 	}
 	if e.Action == "skip" && e.Test != "" && !strings.Contains(output, testenv.SkipPrefix) {
 		reason, _, _ := strings.Cut(output, "--- SKIP")
-		r.skips = append(r.skips, fmt.Sprintf("%s: %s", testName{e.name().Package, e.Test}, strings.TrimSpace(reason)))
+		r.skips = append(r.skips,
+			fmt.Sprintf("%s: %s", testName{Package: e.topLevelName().Package, Test: e.Test}, strings.TrimSpace(reason)))
 	}
-	ran := r.noteResult(e)
-	if e.Test != e.name().Test {
+
+	ran := r.recordResult(e)
+	if e.Test != e.topLevelName().Test {
 		return // a subtest
 	}
-	delete(r.open, e.name())
+
+	delete(r.open, e.topLevelName())
 	if ran {
 		r.passed = append(r.passed, e)
 	}
 }
 
-// passPackage takes a package whose process has exited with 0.
-func (r *report) passPackage(e event) {
+// handlePackagePass takes a package whose process has exited with 0.
+func (r *report) handlePackagePass(e event) {
 	isResult := func(line event) bool { return strings.Contains(line.Output, "ok  \t") }
 	hasTests := slices.ContainsFunc(r.output[e.Package], isResult) // under -cover, a package without tests passes, too
 	r.printOutput(e.Package)
+
 	switch {
 	case !hasTests && !r.started[e.Package]:
 	case !r.started[e.Package]:
-		fmt.Fprintf(r.out, "%s has run no test: its TestMain must call m.Run\n", e.name())
-		r.fail(e)
+		fmt.Fprintf(r.out, "%s has run no test: its TestMain must call m.Run\n", e.topLevelName())
+		r.handleFailure(e)
 	case !r.finished[e.Package]:
-		fmt.Fprintf(r.out, "%s has exited before its tests have ended\n", e.name())
-		r.fail(e)
+		fmt.Fprintf(r.out, "%s has exited before its tests have ended\n", e.topLevelName())
+		r.handleFailure(e)
 	}
 }
 
-// endRun takes the packages without a result. If a process exits with 0 during a test, Go gives its result to a test.
-func (r *report) endRun() {
+// finishOpenPackages takes the packages without a result. If a process exits with 0 during a test, Go gives its result
+// to a test.
+func (r *report) finishOpenPackages() {
 	for _, pkg := range slices.Sorted(maps.Keys(r.running)) {
-		r.passPackage(event{Package: pkg})
+		r.handlePackagePass(event{Package: pkg})
 	}
 	clear(r.running)
 }
 
-// noteResult reports whether a test has run. Go lets a test pass whose subtests were all skipped, but it has checked nothing.
-func (r *report) noteResult(e event) (ran bool) {
+// recordResult reports whether a test has run. Go lets a test pass whose subtests were all skipped, but it has checked
+// nothing.
+func (r *report) recordResult(e event) (ran bool) {
 	if e.Test == "" { // a package without tests
 		return false
 	}
-	name := testName{e.name().Package, e.Test}
-	parent := testName{name.Package, e.Test[:max(0, strings.LastIndex(e.Test, "/"))]}
-	if e.Action == "skip" || r.skipped[name] && !r.subtestRan[name] {
+
+	name := testName{Package: e.topLevelName().Package, Test: e.Test}
+	parent := testName{Package: name.Package, Test: e.Test[:max(0, strings.LastIndex(e.Test, "/"))]}
+	if e.Action == "skip" || (r.skipped[name] && !r.subtestRan[name]) {
 		r.skipped[name] = true
 		r.skipped[parent] = true
 		return false
 	}
+
 	r.ran[name] = true
 	r.subtestRan[parent] = true
 	return true
 }
 
-func (r *report) fail(e event) {
+func (r *report) handleFailure(e event) {
 	if e.Test != "" {
 		output := r.takeOutput(e)
 		fmt.Fprint(r.out, output) // at once, because the package can run for minutes yet
-		r.noteFailure(e, output)
-		r.failed[e.name()] = true
-		r.repeat[e.name()] = true
-		if e.Test == e.name().Test { // a subtest also fails its parent
-			r.failedRuns[e.name()]++
+		r.saveFailureExcerpt(e, output)
+		r.failed[e.topLevelName()] = true
+		r.repeat[e.topLevelName()] = true
+		if e.Test == e.topLevelName().Test { // a subtest also fails its parent
+			r.failedRuns[e.topLevelName()]++
 		}
 		return
 	}
+
 	for _, line := range r.output[e.Package] {
 		if seed, found := strings.CutPrefix(line.Output, "-test.shuffle "); found {
 			r.seed = strings.TrimSpace(seed)
 		}
 	}
+
 	r.printOutput(e.Package)
 
-	pkg := e.name().Package
+	pkg := e.topLevelName().Package
 	inPackage := func(name testName) bool { return name.Package == pkg }
 	for name := range r.open { // after a panic or a time-out, some tests have no result
 		if inPackage(name) {
 			r.failed[name] = true
 		}
 	}
+
 	if !slices.ContainsFunc(slices.Collect(maps.Keys(r.failed)), inPackage) { // it did not compile, or TestMain failed
-		r.failed[e.name()] = true
+		r.failed[e.topLevelName()] = true
 	} else if r.finished[e.Package] && !r.repeatAll {
 		return
 	}
@@ -207,15 +236,16 @@ func (r *report) fail(e event) {
 	// Nothing names the tests that have not begun, so all that were asked for are repeated.
 	maps.DeleteFunc(r.repeat, func(name testName, _ bool) bool { return inPackage(name) })
 	for _, test := range r.selected[pkg] {
-		r.repeat[testName{pkg, test}] = true
+		r.repeat[testName{Package: pkg, Test: test}] = true
 	}
+
 	if r.selected[pkg] == nil {
-		r.repeat[e.name()] = true
+		r.repeat[e.topLevelName()] = true
 	}
 }
 
-// noteFailure keeps a few lines for the end of the run, since a CI service may show only the end of a long log.
-func (r *report) noteFailure(e event, output string) {
+// saveFailureExcerpt keeps a few lines for the end of the run, since a CI service may show only the end of a long log.
+func (r *report) saveFailureExcerpt(e event, output string) {
 	const mostLines, mostPerPlace = 8, 2
 	var lines []string
 	seen := map[string]int{} // by file and line, so that a log call in a loop leaves room for the error
@@ -227,6 +257,7 @@ func (r *report) noteFailure(e event, output string) {
 			lines = append(lines, fmt.Sprintf("%s: %.240s", e.Test, line))
 		}
 	}
+
 	r.messages = append(r.messages, lines...)
 }
 
@@ -260,13 +291,15 @@ func sortedNames(set map[testName]bool) (names []string) {
 	return names
 }
 
-func (r *report) summarize() {
+func (r *report) printSummary() {
 	if len(r.leftOut) > 0 {
 		fmt.Fprintln(r.out, "\nLeft out (make test-all runs them): tests that need")
 	}
+
 	for _, tool := range slices.Sorted(maps.Keys(r.leftOut)) {
 		fmt.Fprintf(r.out, "  %s (%d)\n", tool, r.leftOut[tool])
 	}
+
 	if len(r.skips) > 0 {
 		fmt.Fprintf(r.out, "\nSkipped:\n  %s\n", strings.Join(r.skips, "\n  "))
 	}
@@ -275,18 +308,21 @@ func (r *report) summarize() {
 	if len(r.passed) > 0 {
 		fmt.Fprintln(r.out, "\nThe slowest tests:")
 	}
+
 	for _, e := range r.passed[:min(slowestShown, len(r.passed))] {
-		fmt.Fprintf(r.out, "%5.0fs %s\n", e.Elapsed, e.name())
+		fmt.Fprintf(r.out, "%5.0fs %s\n", e.Elapsed, e.topLevelName())
 	}
 
 	failures := 0
 	for name := range r.failed {
 		failures += max(1, r.failedRuns[name]) // a test that has panicked has no result
 	}
+
 	fmt.Fprintf(r.out, "\n%s: %d passed, %d failed", r.target, len(r.passed), failures)
-	if set := variables(); len(set) > 0 { // one may be left over from an earlier run, such as E2E_DIRECT
+	if set := testEnvAssignments(); len(set) > 0 { // one may be left over from an earlier run, such as E2E_DIRECT
 		fmt.Fprint(r.out, ", with ", strings.Join(set, " "))
 	}
+
 	fmt.Fprintln(r.out)
 	if len(r.failed) > 0 {
 		fmt.Fprintf(r.out, "To repeat only what failed:\n  %s\n", r.repeatCommand())
@@ -298,21 +334,26 @@ func (r *report) summarize() {
 func (r *report) appendResults(path string) error {
 	var text []byte
 	for _, e := range r.passed {
-		text = fmt.Appendf(text, "pass %.1f %s %s\n", e.Elapsed, e.name(), r.target)
+		text = fmt.Appendf(text, "pass %.1f %s %s\n", e.Elapsed, e.topLevelName(), r.target)
 	}
+
 	for _, name := range sortedNames(r.repeat) {
 		text = fmt.Appendf(text, "repeat 0 %s %s\n", name, r.target)
 	}
+
 	for _, name := range sortedNames(r.failed) {
 		text = fmt.Appendf(text, "fail 0 %s %s\n", name, r.target)
 	}
+
 	for _, message := range r.messages {
 		text = fmt.Appendf(text, "message 0 %s\n", message)
 	}
+
 	file, err := os.OpenFile(path, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
 	if err != nil {
 		return err
 	}
+
 	_, err = file.Write(text)
 	return errors.Join(err, file.Close())
 }

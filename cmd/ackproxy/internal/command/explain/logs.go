@@ -81,7 +81,7 @@ func (l *topicLog) explainRecord(ctx context.Context, s subject) (*explanation, 
 		}
 	}
 
-	a.gaps = slices.Concat(search.Offline(), search.Silent(),
+	a.gaps = slices.Concat(search.OfflineGaps(), search.SilentProxyGaps(),
 		sortGapsLatestFirst(story.ReportedGaps(search.Findings.Events, a.log.Sink)))
 	return a, nil
 }

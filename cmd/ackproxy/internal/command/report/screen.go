@@ -338,7 +338,7 @@ func (p *printer) printScreenFinding(f *finding, l layout, printed map[string]bo
 	if advice != "" {
 		p.printWrapped(term.Plain, indent, indent, advice)
 	}
-	if needs := remedy.Needs(&f.Finding); f.Command+f.End != "" && isNew(needs) {
+	if needs := remedy.MissingPrerequisite(&f.Finding); f.Command+f.End != "" && isNew(needs) {
 		p.printWrapped(term.Alarm, indent, indent, needs)
 	}
 	if isNew(f.Command) {

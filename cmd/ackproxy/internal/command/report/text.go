@@ -190,7 +190,7 @@ func (p *printer) printRuleEditCommand(label, command string, f *finding) {
 	if !p.knowsRulesFile {
 		p.printWrapped(term.Plain, indent, indent, rulesFileHint)
 	}
-	if needs := remedy.Needs(&f.Finding); needs != "" {
+	if needs := remedy.MissingPrerequisite(&f.Finding); needs != "" {
 		p.printWrapped(term.Alarm, indent, indent, needs)
 	}
 	p.printCommand(label, command)

@@ -44,7 +44,7 @@ func TestWhoMayReadEvents(t *testing.T) {
 			"/events", nil)
 		r.RemoteAddr, r.Host = c.remote, c.host
 		w := httptest.NewRecorder()
-		live.Local(func(http.ResponseWriter, *http.Request) {})(w, r)
+		live.LocalOnly(func(http.ResponseWriter, *http.Request) {})(w, r)
 
 		if w.Code != c.want {
 			t.Errorf("%+v: got HTTP status %d, want %d", c, w.Code, c.want)

@@ -18,8 +18,8 @@ type healthCheck struct {
 }
 
 var (
-	readiness = healthCheck{flag: "--check", state: "ready", query: proxies.Ready}
-	liveness  = healthCheck{flag: "--check-live", state: "alive", query: proxies.Alive}
+	readiness = healthCheck{flag: "--check", state: "ready", query: proxies.CheckReady}
+	liveness  = healthCheck{flag: "--check-live", state: "alive", query: proxies.CheckAlive}
 )
 
 // run ignores standard input, because a container runtime may attach a pipe to it.

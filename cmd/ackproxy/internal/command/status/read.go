@@ -64,7 +64,7 @@ func queryRosterFromAdminPort(cmd *cobra.Command, in cli.LogInput) (roster.Roste
 		return roster.Roster{}, err
 	}
 	found, err := proxies.FromPort(cli.ContextOf(cmd), base, cli.Warn(cmd))
-	if _, silent := errors.AsType[*proxies.NoAnswer](err); silent {
+	if _, silent := errors.AsType[*proxies.NoResponseError](err); silent {
 		err = fmt.Errorf("%w (use --admin to set its address, or --from for an audit topic)", err)
 	}
 	return found, cli.ReadFailed(err)

@@ -19,7 +19,8 @@ import (
 	"github.com/ackproxy/ackproxy/internal/kafka/sharelag"
 )
 
-// The logs in testdata were recorded with Kafka 4.4.0 and real clients. No log has what brokers tell, so the test adds that.
+// The logs in testdata were recorded with Kafka 4.4.0 and real clients. No log has what brokers tell, so the test adds
+// that.
 var alertCases = []struct {
 	log, series string
 	brokers     func(s *sharelag.Snapshot, topic string)
@@ -41,10 +42,16 @@ var alertCases = []struct {
 	{log: "topic-recreated", series: `lost_records{cause="topic_deleted"`},
 	{"read-permission-revoked", `ongoing_findings{.*kind="behind"`, func(*sharelag.Snapshot, string) {}},
 	{"state-topic-below-min-isr", `ongoing_findings{cause="state_topic"`, func(s *sharelag.Snapshot, _ string) {
-		s.Replication["__share_group_state"] = sharelag.Replication{Partitions: 1, BelowMinISR: []sharelag.Outage{{InSync: 1, Needed: 2}}}
+		s.Replication["__share_group_state"] = sharelag.Replication{
+			Partitions:  1,
+			BelowMinISR: []sharelag.Outage{{InSync: 1, Needed: 2}},
+		}
 	}},
 	{"state-topic-below-min-isr", `ongoing_findings{cause="below_min_isr"`, func(s *sharelag.Snapshot, topic string) {
-		s.Replication[topic] = sharelag.Replication{Partitions: 1, BelowMinISR: []sharelag.Outage{{InSync: 1, Needed: 2}}}
+		s.Replication[topic] = sharelag.Replication{
+			Partitions:  1,
+			BelowMinISR: []sharelag.Outage{{InSync: 1, Needed: 2}},
+		}
 	}},
 	{"state-topic-below-min-isr", `ongoing_findings{cause="no_leader"`, func(s *sharelag.Snapshot, topic string) {
 		s.Replication[topic] = sharelag.Replication{Partitions: 1, Leaderless: []sharelag.Outage{{}}}
@@ -53,14 +60,17 @@ var alertCases = []struct {
 
 func TestEachSelectorOfAnAlertHasALog(t *testing.T) {
 	rules, err := os.ReadFile("../../../../../deploy/prometheus/rules.yaml")
-	selectors := regexp.MustCompile(`ackproxy_fleet_\w+\{(kind|cause)[=!]~?"([\w|]+)"`).FindAllStringSubmatch(string(rules), -1)
+	selectors := regexp.MustCompile(`ackproxy_fleet_\w+\{(kind|cause)[=!]~?"([\w|]+)"`).
+		FindAllStringSubmatch(string(rules), -1)
 	if err != nil || len(selectors) == 0 {
 		t.Fatal("no selectors: ", err)
 	}
+
 	var tested string
 	for _, c := range alertCases {
 		tested += c.series
 	}
+
 	for _, selector := range selectors {
 		for value := range strings.SplitSeq(selector[2], "|") {
 			if label := selector[1] + `="` + value + `"`; !strings.Contains(tested, label) {
@@ -73,25 +83,28 @@ func TestEachSelectorOfAnAlertHasALog(t *testing.T) {
 func TestRecordedLogsRaiseTheSeriesOfAlerts(t *testing.T) {
 	for _, c := range alertCases {
 		t.Run(c.log, func(t *testing.T) {
-			if !regexp.MustCompile(`ackproxy_fleet_` + c.series + `.*} [1-9]`).MatchString(replay(t, c.log, c.brokers)) {
+			if !regexp.MustCompile(`ackproxy_fleet_` + c.series + `.*} [1-9]`).
+				MatchString(replay(t, c.log, c.brokers)) {
 				t.Errorf("no scrape has %s", c.series)
 			}
 		})
 	}
-	if found := regexp.MustCompile(`ackproxy_fleet_findings{.*} [1-9]`).FindString(replay(t, "healthy-uneven-partitions", nil)); found != "" {
+
+	if found := regexp.MustCompile(`ackproxy_fleet_findings{.*} [1-9]`).
+		FindString(replay(t, "healthy-uneven-partitions", nil)); found != "" {
 		t.Errorf("a healthy group: %s", found)
 	}
 }
 
 // playback gives each line at its time.
 type playback struct {
-	noLog
+	emptyLog
 	events []*story.Event
 }
 
 func (p *playback) Next() (source.Batch, error) {
 	if len(p.events) == 0 {
-		return p.noLog.Next()
+		return p.emptyLog.Next()
 	}
 	e := p.events[0]
 	p.events = p.events[1:]
@@ -102,6 +115,7 @@ func (p *playback) Next() (source.Batch, error) {
 func recorded(t *testing.T, name string) (events []*story.Event) {
 	file := source.Files([]string{"testdata/" + name + ".jsonl.zst"}, nil, func(string) {})
 	defer file.Close()
+
 	err := source.Each(file, func(b source.Batch) error {
 		for line := range bytes.Lines(bytes.Clone(b.Lines)) {
 			e, err := story.Parse(line)
@@ -115,6 +129,7 @@ func recorded(t *testing.T, name string) (events []*story.Event) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	slices.SortStableFunc(events, func(a, b *story.Event) int { return a.At().Compare(b.At()) })
 	return events
 }
@@ -122,16 +137,30 @@ func recorded(t *testing.T, name string) (events []*story.Event) {
 // abandonedBacklog returns a survey in which old records wait in each partition of a log, and the group has no member.
 func abandonedBacklog(events []*story.Event, change func(*sharelag.Snapshot, string)) *sharelag.Snapshot {
 	g := &sharelag.Group{Described: true, State: "Empty"}
-	s := &sharelag.Snapshot{At: time.Now(), Groups: map[string]*sharelag.Group{}, Replication: map[string]sharelag.Replication{}}
+	s := &sharelag.Snapshot{
+		At:          time.Now(),
+		Groups:      map[string]*sharelag.Group{},
+		Replication: map[string]sharelag.Replication{},
+	}
+
 	for _, e := range events {
 		if at := e.Target; at.TopicID != "" && s.Partition(at.Group, at.TopicID, at.Partition) == nil {
 			log := &sharelag.Log{End: 10_000, Arrived: make([]int64, len(sharelag.Ages))}
-			g.Partitions = append(g.Partitions, sharelag.Partition{Group: at.Group, Topic: at.Topic, TopicID: at.TopicID, Partition: at.Partition, Lag: &log.End, Log: log})
+			g.Partitions = append(g.Partitions, sharelag.Partition{
+				Group:     at.Group,
+				Topic:     at.Topic,
+				TopicID:   at.TopicID,
+				Partition: at.Partition,
+				Lag:       &log.End,
+				Log:       log,
+			})
+
 			s.Groups[at.Group] = g
 			s.Replication[at.Topic] = sharelag.Replication{Partitions: 1}
 			change(s, at.Topic)
 		}
 	}
+
 	return s
 }
 
@@ -143,15 +172,16 @@ func replay(t *testing.T, name string, brokers func(*sharelag.Snapshot, string))
 		<-time.After(time.Until(events[0].At()))
 		p := &Page{}
 		p.live = live.New(live.Config{
-			Open: func(ctx context.Context) source.Source { return &playback{noLog{ctx: ctx}, events} },
+			Open: func(ctx context.Context) source.Source { return &playback{emptyLog{ctx: ctx}, events} },
 			Sink: roster.TopicSinkPrefix, Brokers: p.lag.Latest,
 		})
+
 		go p.Run(t.Context())
 		handler := p.Handler(false)
 		for end := events[len(events)-1].At().Add(30 * time.Second); time.Now().Before(end); {
 			<-time.After(30 * time.Second)
 			if brokers != nil {
-				p.lag.Keep(abandonedBacklog(events, brokers))
+				p.lag.Store(abandonedBacklog(events, brokers))
 			}
 			handler.ServeHTTP(scrapes, httptest.NewRequest("GET", "/metrics", nil))
 		}

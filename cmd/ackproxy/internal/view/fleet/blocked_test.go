@@ -12,12 +12,16 @@ import (
 func TestBlockedSeriesEndsWithItsFinding(t *testing.T) {
 	for _, ongoing := range []bool{true, false} {
 		out := make(chan prometheus.Metric, 100)
-		collectFindings(out, []findings.Finding{{Kind: findings.Blocked, Group: "billing", Topic: "orders", Partition: new(int32(0)), Ongoing: ongoing}})
+		collectFindings(out, []findings.Finding{
+			{Kind: findings.Blocked, Group: "billing", Topic: "orders", Partition: new(int32(0)), Ongoing: ongoing},
+		})
 		close(out)
+
 		exists := false
 		for metric := range out {
 			exists = exists || metric.Desc() == blockedDesc
 		}
+
 		if exists != ongoing {
 			t.Errorf("ongoing: %v, but the series exists: %v", ongoing, exists)
 		}

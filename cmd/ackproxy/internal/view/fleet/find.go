@@ -19,7 +19,13 @@ import (
 
 // Stories returns the stories of a record from the audit topic, in one group or in all. If there are none, the error
 // wraps render.ErrNothingKnown.
-func Stories(ctx context.Context, topic *kafkalog.Topic, record source.Record, group string, warn source.Warn) ([]*story.Story, error) {
+func Stories(
+	ctx context.Context,
+	topic *kafkalog.Topic,
+	record source.Record,
+	group string,
+	warn source.Warn,
+) ([]*story.Story, error) {
 	search, err := Find(ctx, topic, record, group, warn)
 	if err != nil {
 		return nil, err
@@ -36,24 +42,34 @@ type Search struct {
 }
 
 // Find searches the audit topic for a record, in one group or in all.
-func Find(ctx context.Context, topic *kafkalog.Topic, record source.Record, group string, warn source.Warn) (*Search, error) {
+func Find(
+	ctx context.Context,
+	topic *kafkalog.Topic,
+	record source.Record,
+	group string,
+	warn source.Warn,
+) (*Search, error) {
 	found, err := topic.Find(ctx, record, group)
 	if err != nil {
 		return nil, err
 	}
+
 	for _, note := range found.Notes {
 		warn(note)
 	}
+
 	if found.Offline != "" {
 		warn("events may be missing: " + found.Offline)
 	}
+
 	s := &Search{Findings: render.Findings{Record: record}, Found: found, topic: topic.Name, group: group}
 	for _, line := range found.Lines {
 		if e, err := story.Parse(line); err == nil {
 			s.Findings.Events = append(s.Findings.Events, e)
 		}
 	}
-	s.describeLog()
+
+	s.updateLogCoverage()
 	stories, _ := s.Stories()
 	if len(stories) > 0 && !slices.ContainsFunc(stories, func(s *story.Story) bool { return !s.State.Settled() }) {
 		return s, nil
@@ -68,27 +84,36 @@ func (s *Search) ConfirmSilent(ctx context.Context) error {
 	if err == nil {
 		err = s.Found.ReadLimits(ctx)
 	}
-	s.describeLog()
+	s.updateLogCoverage()
 	return err
 }
 
-func (s *Search) describeLog() {
+func (s *Search) updateLogCoverage() {
 	found := s.Found
-	log := story.Log{End: found.End, GroupStreams: found.GroupStreams, HighestCounts: found.HighestCounts, Sink: roster.TopicSinkPrefix, Gaps: s.Offline()}
+	log := story.Log{
+		End:           found.End,
+		GroupStreams:  found.GroupStreams,
+		HighestCounts: found.HighestCounts,
+		Sink:          roster.TopicSinkPrefix,
+		Gaps:          s.OfflineGaps(),
+	}
+
 	for _, id := range found.Streams {
 		log.Streams = append(log.Streams, story.Stream{ID: id, From: found.Begin, To: found.End})
 	}
+
 	for _, silent := range found.Silent {
 		if silent.Early {
 			continue
 		}
-		log.Gaps = append(log.Gaps, lackOf(silent))
+		log.Gaps = append(log.Gaps, gapForSilentProxy(silent))
 		if len(silent.Groups) == 0 { // it may have joined any group in its last second
 			for _, streams := range log.GroupStreams {
 				streams[silent.Stream] = true
 			}
 		}
 	}
+
 	log.SetLimits(&found.Limits, s.Findings.Events, found.GoneStreams()...)
 	s.Findings.Log = log
 }
@@ -102,16 +127,19 @@ func (s *Search) Stories() (stories []*story.Story, err error) {
 		stories, err = s.Findings.Stories(s.group)
 	}
 	if err != nil && s.Found.Offline != "" {
-		err = fmt.Errorf("%w about %s for now: %s", render.ErrNothingKnown, term.Visible(s.Findings.Record.String()), term.Visible(s.Found.Offline))
+		err = fmt.Errorf("%w about %s for now: %s",
+			render.ErrNothingKnown, term.Visible(s.Findings.Record.String()), term.Visible(s.Found.Offline))
 	}
-	if silent := s.Silent(); err != nil && len(silent) > 0 {
-		err = fmt.Errorf("%w The last events of proxies that have fallen silent are missing: %s", err, names(silent))
+	if silent := s.SilentProxyGaps(); err != nil && len(silent) > 0 {
+		err = fmt.Errorf("%w The last events of proxies that have fallen silent are missing: %s",
+			err, formatSilentProxies(silent))
 	}
+
 	return stories, err
 }
 
-// Offline returns the gap of the partitions that could not be read, if there are any.
-func (s *Search) Offline() []coverage.Gap {
+// OfflineGaps returns the gap of the partitions that could not be read, if there are any.
+func (s *Search) OfflineGaps() []coverage.Gap {
 	if s.Found.Offline == "" {
 		return nil
 	}
@@ -119,8 +147,8 @@ func (s *Search) Offline() []coverage.Gap {
 	return []coverage.Gap{coverage.OfflineEvents(s.Found.Offline, now)}
 }
 
-// Silent returns the gaps of the silent proxies that can have had the record. The likeliest come first.
-func (s *Search) Silent() (lacks []coverage.Gap) {
+// SilentProxyGaps returns the gaps of the silent proxies that can have had the record. The likeliest come first.
+func (s *Search) SilentProxyGaps() (lacks []coverage.Gap) {
 	silent := slices.DeleteFunc(slices.Clone(s.Found.Silent), func(p kafkalog.Silent) bool {
 		return s.group != "" && len(p.Groups) > 0 && !slices.Contains(p.Groups, s.group)
 	})
@@ -133,19 +161,20 @@ func (s *Search) Silent() (lacks []coverage.Gap) {
 		}
 		return 2 // it is not known to have had any record
 	}
+
 	slices.SortFunc(silent, func(a, b kafkalog.Silent) int { return cmp.Or(rank(a)-rank(b), b.Heard.Compare(a.Heard)) })
 	for _, p := range silent {
-		lacks = append(lacks, lackOf(p))
+		lacks = append(lacks, gapForSilentProxy(p))
 	}
 	return lacks
 }
 
-func lackOf(s kafkalog.Silent) coverage.Gap {
+func gapForSilentProxy(s kafkalog.Silent) coverage.Gap {
 	return coverage.Silence(s.Stream, s.Heard, s.Groups)
 }
 
 // formatSilentProxies names the first silent proxies, and counts the others.
-func names(silent []coverage.Gap) string {
+func formatSilentProxies(silent []coverage.Gap) string {
 	const maxNames = 5
 	var all []string
 	for _, s := range silent[:min(len(silent), maxNames)] {

@@ -16,26 +16,28 @@ import (
 )
 
 const (
-	// lagPatience is how many queries in a row must have a problem before it is reported. A new cluster needs some time for its coordinators.
-	lagPatience = 3
+	// lagFailuresBeforeWarning is how many queries in a row must have a problem before it is reported. A new cluster
+	// needs some time for its coordinators.
+	lagFailuresBeforeWarning = 3
 )
 
 // lagWatcher polls the brokers for the lag of all selected groups.
 type lagWatcher struct {
 	live.Lag
-	selected groupFilter
-	logged   *live.Live // may be nil
+	selected  groupFilter
+	auditView *live.Live // may be nil
 
-	// rotates means that only servedGroups are queried in every round, and the others take turns. A group enters servedGroups when it appears in the audit log, and stays there when it stops.
-	takesTurns bool
-	own        map[string]bool
-	inTurn     []string
-	others     otherGroups
-	turnErr    error // from the latest query of rotatingGroups
+	// rotates means that only servedGroups are queried in every round, and the others take turns. A group enters
+	// servedGroups when it appears in the audit log, and stays there when it stops.
+	rotates        bool
+	servedGroups   map[string]bool
+	rotatingGroups []string
+	snapshots      rotatingSnapshots
+	rotationErr    error // from the latest query of rotatingGroups
 }
 
 // partitionsWithStartOffset reads the latest snapshot.
-func (w *lagWatcher) partitions() (all []sharelag.Partition) {
+func (w *lagWatcher) partitionsWithStartOffset() (all []sharelag.Partition) {
 	survey := w.Latest()
 	if survey == nil {
 		return nil
@@ -47,41 +49,46 @@ func (w *lagWatcher) partitions() (all []sharelag.Partition) {
 }
 
 // brokerErrorNotes explains on the page why the latest snapshot is incomplete.
-func (w *lagWatcher) notes() []live.Note {
+func (w *lagWatcher) brokerErrorNotes() []live.Note {
 	survey := w.Latest()
 	if survey == nil || survey.Err == nil {
 		return nil
 	}
-	return []live.Note{{Kind: "brokers_unreadable", Text: "The brokers returned incomplete information: " + survey.Err.Error()}}
+	return []live.Note{
+		{Kind: "brokers_unreadable", Text: "The brokers returned incomplete information: " + survey.Err.Error()},
+	}
 }
 
 // WatchLag asks the source cluster for the lag of its share groups, until ctx is cancelled. It also asks for groups
 // without members, which no proxy sees, so that an autoscaler can start their first member.
 func (p *Page) WatchLag(ctx context.Context, source *kgo.Client, warn source.Warn) {
-	p.lag.logged = p.live
-	p.lag.takesTurns = p.monitor != nil && p.groups.matches == nil
+	p.lag.auditView = p.live
+	p.lag.rotates = p.monitor != nil && p.groups.matches == nil
 	failures := 0
 	for ctx.Err() == nil {
 		began := time.Now()
 		var served []string
 		if p.monitor != nil {
-			served = p.monitor.groups()
+			served = p.monitor.servedGroups()
 		}
-		reached, err := p.lag.refresh(ctx, source, served)
-		pause := live.LagPause(0)
+
+		reached, err := p.lag.refreshSnapshot(ctx, source, served)
+		pause := live.LagPollInterval(0)
 		if reached { // brokers that are down are not burdened, and should be missed only briefly
-			pause = live.LagPause(time.Since(began))
+			pause = live.LagPollInterval(time.Since(began))
 		}
 		if err == nil {
 			failures = 0
 		} else {
 			failures++
 		}
-		if failures == lagPatience && ctx.Err() == nil {
+
+		if failures == lagFailuresBeforeWarning && ctx.Err() == nil {
 			warn(fmt.Sprintf("some lag is unknown: %v (--bootstrap-server and --command-config set the brokers and the credentials; if the audit topic is on another cluster, use --source)", err))
 		}
+
 		nextRound := time.After(pause)
-		p.lag.turnErr = p.lag.others.askNext(ctx, source, p.lag.inTurn)
+		p.lag.rotationErr = p.lag.snapshots.refreshOldest(ctx, source, p.lag.rotatingGroups)
 		select {
 		case <-nextRound:
 		case <-ctx.Done():
@@ -89,21 +96,27 @@ func (p *Page) WatchLag(ctx context.Context, source *kgo.Client, warn source.War
 	}
 }
 
-// refresh replaces the latest snapshot. served has the sorted groups that the proxies serve, which come first if there are too many. reached is true if the brokers have responded to any request.
-func (w *lagWatcher) refresh(ctx context.Context, source *kgo.Client, served []string) (reached bool, err error) {
+// refreshSnapshot replaces the latest snapshot. served has the sorted groups that the proxies serve, which come first
+// if there are too many. reached is true if the brokers have responded to any request.
+func (w *lagWatcher) refreshSnapshot(
+	ctx context.Context,
+	source *kgo.Client,
+	served []string,
+) (reached bool, err error) {
 	listed, listErr := sharelag.Groups(ctx, source)
 	existing := len(listed)
-	listed = slices.DeleteFunc(listed, w.selected.excludes)
+	listed = slices.DeleteFunc(listed, w.selected.excludesGroup)
 
-	w.noteOwn(served, listed, listErr == nil)
+	w.updateServedGroups(served, listed, listErr == nil)
 	var preferred, others []string
 	for _, group := range listed {
-		if w.own[group] {
+		if w.servedGroups[group] {
 			preferred = append(preferred, group)
 		} else {
 			others = append(others, group)
 		}
 	}
+
 	groups := slices.Concat(preferred, others)
 	var selectErr error
 	switch {
@@ -112,34 +125,38 @@ func (w *lagWatcher) refresh(ctx context.Context, source *kgo.Client, served []s
 		groups = groups[:live.MaxLagGroups]
 	case existing > 0 && len(listed) == 0:
 		selectErr = fmt.Errorf("--group matches none of their %d share groups", existing)
-	case len(served) > 0 && !slices.ContainsFunc(served, func(group string) bool { return slices.Contains(listed, group) }):
+	case len(served) > 0 && !slices.ContainsFunc(served, func(group string) bool {
+		return slices.Contains(listed, group)
+	}):
 		selectErr = fmt.Errorf("the cluster does not have the group %q, or does not allow Describe on it", served[0])
 	}
 
-	w.inTurn = nil
-	if w.takesTurns && len(groups) > len(preferred)+othersPerRound {
-		groups, w.inTurn = groups[:len(preferred)], groups[len(preferred):]
+	w.rotatingGroups = nil
+	if w.rotates && len(groups) > len(preferred)+rotatingGroupsPerRound {
+		groups, w.rotatingGroups = groups[:len(preferred)], groups[len(preferred):]
 	}
-	survey := w.Ask(ctx, source, groups)
-	if listErr == nil && w.logged != nil {
+
+	survey := w.QueryBrokers(ctx, source, groups)
+	if listErr == nil && w.auditView != nil {
 		unlisted := func(group string) bool { return !slices.Contains(listed, group) }
-		survey.AddEnds(ctx, source, w.logged.TopicsWithoutGroup(unlisted))
+		survey.AddEnds(ctx, source, w.auditView.TopicsWithoutGroup(unlisted))
 	}
-	survey.Err = cmp.Or(listErr, survey.Err, w.turnErr, selectErr)
-	w.KeepWithOlder(survey, w.others.of(w.inTurn))
+
+	survey.Err = cmp.Or(listErr, survey.Err, w.rotationErr, selectErr)
+	w.StoreWithOlder(survey, w.snapshots.pruneAndSelect(w.rotatingGroups))
 	return listErr == nil || survey.HasDescribedGroups(), survey.Err
 }
 
-// noteOwn adds the served groups. After a complete listing, it forgets those that the cluster does not have.
-func (w *lagWatcher) noteOwn(served, listed []string, complete bool) {
-	if w.own == nil {
-		w.own = map[string]bool{}
-		w.others = otherGroups{}
+// updateServedGroups adds the served groups. After a complete listing, it forgets those that the cluster does not have.
+func (w *lagWatcher) updateServedGroups(served, listed []string, complete bool) {
+	if w.servedGroups == nil {
+		w.servedGroups = map[string]bool{}
+		w.snapshots = rotatingSnapshots{}
 	}
 	for _, group := range served {
-		w.own[group] = true
+		w.servedGroups[group] = true
 	}
 	if complete {
-		maps.DeleteFunc(w.own, func(group string, _ bool) bool { return !slices.Contains(listed, group) })
+		maps.DeleteFunc(w.servedGroups, func(group string, _ bool) bool { return !slices.Contains(listed, group) })
 	}
 }

@@ -24,6 +24,7 @@ func metricsOf(p *Page) string {
 func TestLagMetrics(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
+
 	cluster := testkit.Broker(t, kfake.SeedTopics(1, "orders"))
 	cluster.SetGroupConfigs("billing", map[string]string{"share.auto.offset.reset": "earliest"})
 	connect := func(options ...kgo.Opt) *kgo.Client {
@@ -33,8 +34,10 @@ func TestLagMetrics(t *testing.T) {
 		}
 		return client
 	}
+
 	source := connect(kgo.RequestRetries(1))
 	defer source.Close()
+
 	produce := func(n int) {
 		for range n {
 			if err := source.ProduceSync(ctx, &kgo.Record{Topic: "orders"}).FirstErr(); err != nil {
@@ -42,17 +45,20 @@ func TestLagMetrics(t *testing.T) {
 			}
 		}
 	}
+
 	produce(1)
 	member := connect(kgo.ShareGroup("billing"), kgo.ConsumeTopics("orders"), kgo.FetchMaxWait(50*time.Millisecond))
 	member.PollFetches(ctx).EachRecord(func(r *kgo.Record) { r.Ack(kgo.AckAccept) })
+
 	if err := member.FlushAcks(ctx); err != nil {
 		t.Fatal(err)
 	}
+
 	member.Close()
 	produce(7)
 
 	p := NewPage(nil, nil)
-	_, err := p.lag.refresh(ctx, source, nil)
+	_, err := p.lag.refreshSnapshot(ctx, source, nil)
 	for _, want := range []string{
 		`ackproxy_fleet_share_lag_records{group="billing",partition="0",topic="orders"} 7`,
 		`ackproxy_fleet_share_start_offset{group="billing",partition="0",topic="orders"} 1`,
@@ -61,12 +67,14 @@ func TestLagMetrics(t *testing.T) {
 			t.Errorf("%v, and no %s in\n%s", err, want, text)
 		}
 	}
-	if _, err := p.lag.refresh(ctx, source, []string{"elsewhere"}); err == nil || !strings.Contains(err.Error(), "elsewhere") {
+
+	if _, err := p.lag.refreshSnapshot(ctx, source, []string{"elsewhere"}); err == nil ||
+		!strings.Contains(err.Error(), "elsewhere") {
 		t.Errorf("group of another cluster: got error %v, want one that names it", err)
 	}
 
 	cluster.Close()
-	_, err = p.lag.refresh(ctx, source, nil)
+	_, err = p.lag.refreshSnapshot(ctx, source, nil)
 	if text := metricsOf(p); err == nil || strings.Contains(text, "ackproxy_fleet_share_") {
 		t.Errorf("without the cluster: %v\n%s", err, text)
 	}
@@ -79,6 +87,7 @@ func TestGroupsOfOtherTeamsTakeTurns(t *testing.T) {
 	for i := range others {
 		groups = append(groups, fmt.Sprint("other-", i))
 	}
+
 	testkit.JoinShareGroups(t, cluster, "orders", groups...)
 	asked := testkit.CountLagRequests(cluster)
 	source, err := kgo.NewClient(kgo.SeedBrokers(cluster.ListenAddrs()...))
@@ -86,18 +95,21 @@ func TestGroupsOfOtherTeamsTakeTurns(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer source.Close()
+
 	p := NewPage(nil, nil)
-	p.lag.takesTurns = true
+	p.lag.rotates = true
 	served := []string{"ours"}
-	for round := range others/othersPerRound + 1 {
-		if _, err := p.lag.refresh(t.Context(), source, served); err != nil {
+	for round := range others/rotatingGroupsPerRound + 1 {
+		if _, err := p.lag.refreshSnapshot(t.Context(), source, served); err != nil {
 			t.Fatal(err)
 		}
 		served = nil // our group has stopped
-		survey, want := p.lag.Latest(), round*othersPerRound
-		if asked("other-") != want || len(survey.Groups) != 1+want || survey.Groups["ours"] == nil || survey.ForGroup("ours") != survey {
-			t.Fatalf("round %d: %d others asked for, %d groups known, want %d others, and ours fresh", round, asked("other-"), len(survey.Groups), want)
+		survey, want := p.lag.Latest(), round*rotatingGroupsPerRound
+		if asked("other-") != want || len(survey.Groups) != 1+want || survey.Groups["ours"] == nil ||
+			survey.ForGroup("ours") != survey {
+			t.Fatalf("round %d: %d others asked for, %d groups known, want %d others, and ours fresh",
+				round, asked("other-"), len(survey.Groups), want)
 		}
-		p.lag.others.askNext(t.Context(), source, p.lag.inTurn)
+		p.lag.snapshots.refreshOldest(t.Context(), source, p.lag.rotatingGroups)
 	}
 }

@@ -22,7 +22,7 @@ func TestPageLeavesOutTheLimitsOfOtherGroups(t *testing.T) {
 	for group, want := range map[string]bool{"billing": false, "mail": true} {
 		m := logtest.Sidecar("a").In(group)
 		m.Limited(1, 1, event.ReasonRule, logtest.PauseByRule)
-		if got := filter.excludesLine([]byte(m.String())); got != want {
+		if got := filter.excludesEvent([]byte(m.String())); got != want {
 			t.Errorf("%s: excluded: %v, want %v", group, got, want)
 		}
 	}

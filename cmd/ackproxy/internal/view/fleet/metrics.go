@@ -17,35 +17,48 @@ import (
 // descriptions has every result of registerDesc.
 var descriptions []*prometheus.Desc
 
-func describe(name, help string, labels ...string) *prometheus.Desc {
+func registerDesc(name, help string, labels ...string) *prometheus.Desc {
 	desc := prometheus.NewDesc("ackproxy_fleet_"+name, help+" Only from ackproxy live.", labels, nil)
 	descriptions = append(descriptions, desc)
 	return desc
 }
 
 var (
-	proxiesDesc  = describe("proxies", "Proxies that send heartbeats (alive), or that fell silent within the last hour without a stop (silent).", "state")
-	orphanedDesc = describe("orphaned_records", "Records that were on their last delivery when their proxy crashed or fell silent, within the last hour.")
-	recordsDesc  = describe("records_total", "Records of the audit topic that were read, or skipped as foreign, newer or conflict.", "result")
-	lagDesc      = describe("lag_records", "Records of the audit topic that are not read yet.")
-	upDesc       = describe("topic_up", "1 while all partitions of the audit topic can be read.")
+	proxiesDesc = registerDesc("proxies",
+		"Proxies that send heartbeats (alive), or that fell silent within the last hour without a stop (silent).",
+		"state")
+	orphanedDesc = registerDesc("orphaned_records",
+		"Records that were on their last delivery when their proxy crashed or fell silent, within the last hour.")
+	recordsDesc = registerDesc("records_total",
+		"Records of the audit topic that were read, or skipped as foreign, newer or conflict.", "result")
+	lagDesc = registerDesc("lag_records", "Records of the audit topic that are not read yet.")
+	upDesc  = registerDesc("topic_up", "1 while all partitions of the audit topic can be read.")
 
-	shareLagDesc = describe("share_lag_records", "Records of a partition that a share group has not settled, including acquired records. Absent while that is unknown.",
+	shareLagDesc = registerDesc("share_lag_records",
+		"Records of a partition that a share group has not settled, including acquired records. Absent while that is unknown.",
 		"group", "topic", "partition")
-	startDesc = describe("share_start_offset", "Start offset of a share group in a partition: all records before it are settled. Absent while that is unknown.",
+	startDesc = registerDesc("share_start_offset",
+		"Start offset of a share group in a partition: all records before it are settled. Absent while that is unknown.",
 		"group", "topic", "partition")
-	heldBackDesc = describe("held_back", "1 while a pause or a rate limit holds back the deliveries to a share group, so that its lag says nothing about how many members it needs. Otherwise absent.",
+	heldBackDesc = registerDesc("held_back",
+		"1 while a pause or a rate limit holds back the deliveries to a share group, so that its lag says nothing about how many members it needs. Otherwise absent.",
 		"group")
-	findingsDesc = describe("findings", "Findings of ackproxy report in the last ten minutes. Labels that do not apply are empty.",
+	findingsDesc = registerDesc("findings",
+		"Findings of ackproxy report in the last ten minutes. Labels that do not apply are empty.",
 		"kind", "group", "topic", "proxy")
-	ongoingDesc = describe("ongoing_findings", "Findings in ackproxy_fleet_findings that have not ended. The kinds broker, behind and limited have a cause.",
+	ongoingDesc = registerDesc("ongoing_findings",
+		"Findings in ackproxy_fleet_findings that have not ended. The kinds broker, behind and limited have a cause.",
 		"kind", "group", "topic", "proxy", "cause")
-	lostDesc = describe("lost_records", "Records that were lost in the last ten minutes, by the cause in ackproxy report. Absent if there are none.",
+	lostDesc = registerDesc("lost_records",
+		"Records that were lost in the last ten minutes, by the cause in ackproxy report. Absent if there are none.",
 		"group", "topic", "proxy", "cause")
-	lettersDesc = describe("dead_lettered_records", "Records that got a dead letter in the last ten minutes. Absent if there are none.", "group", "topic")
-	checkDesc   = describe("check", "1 for the result of a check of ackproxy report (accounted, succeeds, keeps_up) about the last ten minutes: ok, finding or not_checked.",
+	deadLetteredDesc = registerDesc("dead_lettered_records",
+		"Records that got a dead letter in the last ten minutes. Absent if there are none.", "group", "topic")
+	checkDesc = registerDesc("check",
+		"1 for the result of a check of ackproxy report (accounted, succeeds, keeps_up) about the last ten minutes: ok, finding or not_checked.",
 		"group", "topic", "question", "answer")
-	blockedDesc = describe("blocked_seconds", "Age of the record that blocks a partition, across Renews. Absent unless the partition is blocked.",
+	blockedDesc = registerDesc("blocked_seconds",
+		"Age of the record that blocks a partition, across Renews. Absent unless the partition is blocked.",
 		"group", "topic", "partition", "proxy")
 )
 
@@ -63,15 +76,18 @@ func (p *Page) Collect(out chan<- prometheus.Metric) {
 	collectFindings(out, report.Findings)
 	collectLosses(out, report)
 	collectChecks(out, report.Topics)
+
 	if p.monitor == nil {
 		return
 	}
-	collectHeldBack(out, report.Limits, p.monitor.roster())
-	s := p.monitor.summary()
+
+	collectHeldBack(out, report.Limits, p.monitor.cachedRoster())
+	s := p.monitor.summarizeFleet()
 	up := int64(0)
 	if s.Complete() {
 		up = 1
 	}
+
 	gauge := func(d *prometheus.Desc, n int64, labels ...string) {
 		out <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, float64(n), labels...)
 	}
@@ -80,7 +96,13 @@ func (p *Page) Collect(out chan<- prometheus.Metric) {
 	gauge(orphanedDesc, s.orphaned)
 	gauge(lagDesc, s.Lag)
 	gauge(upDesc, up)
-	for result, n := range map[string]int64{"read": s.lines, "foreign": s.Foreign, "newer": s.Newer, "conflict": s.Conflicts} {
+
+	for result, n := range map[string]int64{
+		"read":     s.eventCount,
+		"foreign":  s.Foreign,
+		"newer":    s.Newer,
+		"conflict": s.Conflicts,
+	} {
 		out <- prometheus.MustNewConstMetric(recordsDesc, prometheus.CounterValue, float64(n), result)
 	}
 }
@@ -91,9 +113,9 @@ type gauges map[labelValues]float64
 
 type labelValues [5]string
 
-func (g gauges) collect(out chan<- prometheus.Metric, desc *prometheus.Desc, labels int) {
+func (g gauges) emitMetrics(out chan<- prometheus.Metric, desc *prometheus.Desc, labelCount int) {
 	for values, value := range g {
-		out <- prometheus.MustNewConstMetric(desc, prometheus.GaugeValue, value, values[:labels]...)
+		out <- prometheus.MustNewConstMetric(desc, prometheus.GaugeValue, value, values[:labelCount]...)
 	}
 }
 
@@ -108,18 +130,21 @@ func optionalLabel(name string) string {
 func (p *Page) collectLag(out chan<- prometheus.Metric) {
 	starts := gauges{}
 	lags := gauges{}
-	for _, share := range p.lag.partitions() {
-		labels := labelValues{metriclabel.Of(share.Group), metriclabel.Of(share.Topic), strconv.Itoa(int(share.Partition))}
+	for _, share := range p.lag.partitionsWithStartOffset() {
+		labels := labelValues{metriclabel.Of(share.Group), metriclabel.Of(share.Topic),
+			strconv.Itoa(int(share.Partition))}
 		starts[labels] = float64(share.Start)
 		if share.Lag != nil {
 			lags[labels] += float64(*share.Lag)
 		}
 	}
-	starts.collect(out, startDesc, 3)
-	lags.collect(out, shareLagDesc, 3)
+
+	starts.emitMetrics(out, startDesc, 3)
+	lags.emitMetrics(out, shareLagDesc, 3)
 }
 
-// collectHeldBack uses two sources. Statuses show a rule before it has affected a fetch. Limit events also cover policies and release 0.8.0. The removal of a pod does not count, because the lag stays meaningful.
+// collectHeldBack uses two sources. Statuses show a rule before it has affected a fetch. Limit events also cover
+// policies and release 0.8.0. The removal of a pod does not count, because the lag stays meaningful.
 func collectHeldBack(out chan<- prometheus.Metric, limits []findings.FetchLimit, fleet roster.Roster) {
 	heldBack := gauges{}
 	add := func(group string) {
@@ -127,11 +152,13 @@ func collectHeldBack(out chan<- prometheus.Metric, limits []findings.FetchLimit,
 			heldBack[labelValues{metriclabel.Of(group)}] = 1
 		}
 	}
+
 	for _, l := range limits {
 		if l.State == limitlog.Active && l.Withholds() && l.AllMembers && !l.Leave {
 			add(l.Group)
 		}
 	}
+
 	for _, p := range fleet.Proxies {
 		for _, g := range cmp.Or(p.Status, &proxystatus.Status{}).Groups {
 			if g.Limit == proxystatus.Paused || g.Limit == proxystatus.Rate {
@@ -139,7 +166,7 @@ func collectHeldBack(out chan<- prometheus.Metric, limits []findings.FetchLimit,
 			}
 		}
 	}
-	heldBack.collect(out, heldBackDesc, 1)
+	heldBack.emitMetrics(out, heldBackDesc, 1)
 }
 
 // maxSeries bounds the series of a metric whose labels come from the log.
@@ -152,7 +179,7 @@ func collectChecks(out chan<- prometheus.Metric, topics []findings.Topic) {
 			checks[labelValues{metriclabel.Of(t.Group), metriclabel.Of(t.Topic), string(question), string(answer)}] = 1
 		}
 	}
-	checks.collect(out, checkDesc, 4)
+	checks.emitMetrics(out, checkDesc, 4)
 }
 
 func collectFindings(out chan<- prometheus.Metric, found []findings.Finding) {
@@ -161,25 +188,29 @@ func collectFindings(out chan<- prometheus.Metric, found []findings.Finding) {
 	for _, kind := range findings.Kinds {
 		counts[labelValues{string(kind)}] = 0 // so that a sum by kind is 0 and not absent
 	}
+
 	ongoing := maps.Clone(counts)
 	for _, f := range found {
 		labels := labelValues{string(f.Kind), optionalLabel(f.Group), optionalLabel(f.Topic), optionalLabel(f.Proxy)}
 		if _, known := counts[labels]; !known && len(counts) >= maxSeries {
 			labels = labelValues{string(f.Kind)}
 		}
+
 		counts[labels]++
 		if f.Ongoing {
 			labels[4] = causeLabel(&f)
 			ongoing[labels]++
 		}
 		if f.Kind == findings.Blocked && f.Ongoing && len(blocked) < maxSeries {
-			place := labelValues{metriclabel.Of(f.Group), metriclabel.Of(f.Topic), strconv.Itoa(int(*f.Partition)), metriclabel.Of(f.Proxy)}
+			place := labelValues{metriclabel.Of(f.Group), metriclabel.Of(f.Topic), strconv.Itoa(int(*f.Partition)),
+				metriclabel.Of(f.Proxy)}
 			blocked[place] = float64(f.AgeMs) / 1000
 		}
 	}
-	counts.collect(out, findingsDesc, 4)
-	ongoing.collect(out, ongoingDesc, 5)
-	blocked.collect(out, blockedDesc, 4)
+
+	counts.emitMetrics(out, findingsDesc, 4)
+	ongoing.emitMetrics(out, ongoingDesc, 5)
+	blocked.emitMetrics(out, blockedDesc, 4)
 }
 
 // causeLabel leaves out the causes of single records, of which one finding can have many.
@@ -195,7 +226,8 @@ func causeLabel(f *findings.Finding) string {
 func collectLosses(out chan<- prometheus.Metric, report *findings.Report) {
 	lost := gauges{}
 	for _, f := range report.Findings {
-		if f.Kind != findings.Lost || f.Causes[findings.CauseNoPayload] > 0 { // those have a dead letter, and an alert of their own
+		// those have a dead letter, and an alert of their own
+		if f.Kind != findings.Lost || f.Causes[findings.CauseNoPayload] > 0 {
 			continue
 		}
 		for cause, records := range f.Causes {
@@ -206,7 +238,8 @@ func collectLosses(out chan<- prometheus.Metric, report *findings.Report) {
 			lost[labels] += float64(records)
 		}
 	}
-	lost.collect(out, lostDesc, 4)
+
+	lost.emitMetrics(out, lostDesc, 4)
 
 	letters := gauges{}
 	for _, t := range report.Topics {
@@ -214,5 +247,5 @@ func collectLosses(out chan<- prometheus.Metric, report *findings.Report) {
 			letters[labelValues{metriclabel.Of(t.Group), metriclabel.Of(t.Topic)}] += float64(t.DeadLettered)
 		}
 	}
-	letters.collect(out, lettersDesc, 2)
+	letters.emitMetrics(out, deadLetteredDesc, 2)
 }

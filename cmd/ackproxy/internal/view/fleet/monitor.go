@@ -18,8 +18,8 @@ import (
 )
 
 const (
-	maxHeld  = 100_000
-	maxNotes = 10 // of each kind
+	maxLastDeliveries = 100_000
+	maxNotes          = 10 // of each kind
 	// staleAfter is the age of a status from which the follower counts as cut off. It waits for a broker then.
 	staleAfter = 5 * time.Second
 )
@@ -28,72 +28,74 @@ const (
 type monitor struct {
 	selected groupFilter
 
-	mu     sync.Mutex
-	skew   time.Duration // the brokers' clock minus ours, by the latest heartbeat
-	runs   roster.Runs
-	held   map[partition]map[int64]holder // records on their last delivery
-	nHeld  int
-	lines  int64
-	status kafkalog.Status
-	swept  time.Time
-	beats  bool // a heartbeat of any proxy was seen, so the index can be read
+	mu                sync.Mutex
+	skew              time.Duration // the brokers' clock minus ours, by the latest heartbeat
+	runs              roster.Runs
+	lastDeliveries    map[partitionKey]map[int64]lastDelivery // records on their last delivery
+	lastDeliveryCount int
+	eventCount        int64
+	status            kafkalog.Status
+	sweptAt           time.Time
+	hasSeenHeartbeat  bool // a heartbeat of any proxy was seen, so the index can be read
 
-	proxies fleetRoster
+	proxies rosterCache
 
-	reported time.Time // when the status was set
-	impaired time.Time // when the follower last could not read all of the topic
+	statusAt   time.Time // when the status was set
+	impairedAt time.Time // when the follower last could not read all of the topic
 }
 
-type partition struct {
+type partitionKey struct {
 	group, topicID string
 	index          int32
 }
 
-type holder struct {
-	run   *roster.Run
-	since time.Time // by the brokers' clock
-	topic string
-	count int
+type lastDelivery struct {
+	run           *roster.Run
+	since         time.Time // by the brokers' clock
+	topic         string
+	deliveryCount int
 }
 
 func newMonitor() *monitor {
-	return &monitor{held: map[partition]map[int64]holder{}}
+	return &monitor{lastDeliveries: map[partitionKey]map[int64]lastDelivery{}}
 }
 
-func (m *monitor) now() time.Time { return time.Now().Add(m.skew) }
+func (m *monitor) brokerNow() time.Time { return time.Now().Add(m.skew) }
 
-// isGone reports whether the proxy that wrote a stream has ended or fallen silent. eventAt is the time of one of its events.
-func (m *monitor) isGone(stream string, line time.Time) bool {
+// isProxyGone reports whether the proxy that wrote a stream has ended or fallen silent. eventAt is the time of one of
+// its events.
+func (m *monitor) isProxyGone(stream string, eventAt time.Time) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	r := m.runs.Find(stream)
-	return r.HasEnded() || m.beats && m.isSilent(r, line)
+	return r.HasEnded() || (m.hasSeenHeartbeat && m.isUnresponsive(r, eventAt))
 }
 
-// isSilent is Run.IsUnresponsive, if the heartbeats could be read. After an outage of the topic, proxies need time to return.
-func (m *monitor) isSilent(r *roster.Run, line time.Time) bool {
-	return m.hasListened() && r.IsUnresponsive(m.reported.Add(m.skew), line)
+// isUnresponsive is Run.IsUnresponsive, if the heartbeats could be read. After an outage of the topic, proxies need
+// time to return.
+func (m *monitor) isUnresponsive(r *roster.Run, eventAt time.Time) bool {
+	return m.canDetectUnresponsive() && r.IsUnresponsive(m.statusAt.Add(m.skew), eventAt)
 }
 
-func (m *monitor) hasListened() bool {
-	return m.currentStatus().Complete() && m.reported.Sub(m.impaired) > audittopic.SilentAfter
+func (m *monitor) canDetectUnresponsive() bool {
+	return m.topicStatusLocked().Complete() && m.statusAt.Sub(m.impairedAt) > audittopic.SilentAfter
 }
 
-func (m *monitor) currentStatus() kafkalog.Status {
+func (m *monitor) topicStatusLocked() kafkalog.Status {
 	s := m.status
-	s.Connected = s.Connected && time.Since(m.reported) < staleAfter
+	s.Connected = s.Connected && time.Since(m.statusAt) < staleAfter
 	return s
 }
 
-// reading says how well the audit topic can be read.
-func (m *monitor) reading() kafkalog.Status {
+// topicStatus says how well the audit topic can be read.
+func (m *monitor) topicStatus() kafkalog.Status {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.currentStatus()
+	return m.topicStatusLocked()
 }
 
-// groups returns the sorted groups that the proxies are known to serve.
-func (m *monitor) groups() []string {
+// servedGroups returns the sorted groups that the proxies are known to serve.
+func (m *monitor) servedGroups() []string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	var all []string
@@ -101,59 +103,65 @@ func (m *monitor) groups() []string {
 		all = append(all, r.KnownGroups()...)
 	}
 	slices.Sort(all)
-	return slices.DeleteFunc(slices.Compact(all), m.selected.excludes)
+	return slices.DeleteFunc(slices.Compact(all), m.selected.excludesGroup)
 }
 
-func (m *monitor) setStatus(s kafkalog.Status) {
+func (m *monitor) setTopicStatus(s kafkalog.Status) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if !m.reported.IsZero() && !m.currentStatus().Complete() {
-		m.impaired = time.Now()
+
+	if !m.statusAt.IsZero() && !m.topicStatusLocked().Complete() {
+		m.impairedAt = time.Now()
 	}
+
 	m.status = s
-	m.reported = time.Now()
-	if time.Since(m.swept) < time.Minute {
+	m.statusAt = time.Now()
+	if time.Since(m.sweptAt) < time.Minute {
 		return
 	}
-	m.swept = time.Now()
-	m.runs.EvictStale(m.now())
-	for p := range m.held {
-		m.release(p, 0, 1<<63-1, func(h holder) bool { return !m.runs.Has(h.run) })
+
+	m.sweptAt = time.Now()
+	m.runs.EvictStale(m.brokerNow())
+	for p := range m.lastDeliveries {
+		m.untrackLastDeliveries(p, 0, 1<<63-1, func(h lastDelivery) bool { return !m.runs.Has(h.run) })
 	}
 }
 
-func (m *monitor) event(e *story.Event) {
+func (m *monitor) handleEvent(e *story.Event) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.lines++
+
+	m.eventCount++
 	if group := confirmedGroup(e); group != "" { // events of groups that are not selected do not get here
 		m.runs.GetOrAdd(e.Stream.ID).AddGroup(group)
 	}
-	p := partition{e.Target.Group, e.Target.TopicID, e.Target.Partition}
-	own := func(h holder) bool { return h.run.Stream == e.Stream.ID }
+
+	p := partitionKey{group: e.Target.Group, topicID: e.Target.TopicID, index: e.Target.Partition}
+	own := func(h lastDelivery) bool { return h.run.Stream == e.Stream.ID }
 	switch {
 	case e.Control != nil:
 		m.runs.AddLine(e.Line)
 	case e.Type == event.TypeAcquire:
 		for _, r := range e.Lease.Ranges {
 			if r.Count > 1 {
-				m.acquire(e, p, r)
+				m.trackLastDeliveries(e, p, r)
 			}
 		}
 	case e.Type == event.TypeAck && e.Verdict.State == "accepted":
 		for _, r := range e.Ack.Asked {
 			if r.Type != "renew" && !r.Superseded {
-				m.release(p, r.First, r.Last, own)
+				m.untrackLastDeliveries(p, r.First, r.Last, own)
 			}
 		}
 	default: // the proxy has seen the lease end, and reports that itself
 		for _, r := range e.Lease.Ranges {
-			m.release(p, r.First, r.Last, own)
+			m.untrackLastDeliveries(p, r.First, r.Last, own)
 		}
 	}
 }
 
-// confirmedGroup returns the group of an event, if that shows that the broker has confirmed it. A heartbeat names a group only some seconds after its first delivery, and never one that is idle or paused.
+// confirmedGroup returns the group of an event, if that shows that the broker has confirmed it. A heartbeat names a
+// group only some seconds after its first delivery, and never one that is idle or paused.
 func confirmedGroup(e *story.Event) string {
 	switch {
 	case e.Type == event.TypeAcquire:
@@ -166,65 +174,87 @@ func confirmedGroup(e *story.Event) string {
 	return ""
 }
 
-func (m *monitor) acquire(e *story.Event, p partition, r event.Delivery) {
-	m.release(p, r.First, r.Last, func(h holder) bool { return h.count <= r.Count })
+func (m *monitor) trackLastDeliveries(e *story.Event, p partitionKey, r event.Delivery) {
+	m.untrackLastDeliveries(p, r.First, r.Last, func(h lastDelivery) bool { return h.deliveryCount <= r.Count })
 	if e.Lease.DeliveryLimit == 0 || r.Count < e.Lease.DeliveryLimit {
 		return
 	}
-	for offset := r.First; 0 <= offset && offset <= r.Last && m.nHeld < maxHeld; offset++ {
-		if m.held[p] == nil {
-			m.held[p] = map[int64]holder{}
+
+	for offset := r.First; 0 <= offset && offset <= r.Last && m.lastDeliveryCount < maxLastDeliveries; offset++ {
+		if m.lastDeliveries[p] == nil {
+			m.lastDeliveries[p] = map[int64]lastDelivery{}
 		}
-		if _, later := m.held[p][int64(offset)]; !later {
-			m.held[p][int64(offset)] = holder{m.runs.GetOrAdd(e.Stream.ID), m.now(), cmp.Or(e.Target.Topic, p.topicID), r.Count}
-			m.nHeld++
+
+		if _, later := m.lastDeliveries[p][int64(offset)]; !later {
+			m.lastDeliveries[p][int64(offset)] = lastDelivery{
+				run:           m.runs.GetOrAdd(e.Stream.ID),
+				since:         m.brokerNow(),
+				topic:         cmp.Or(e.Target.Topic, p.topicID),
+				deliveryCount: r.Count,
+			}
+			m.lastDeliveryCount++
 		}
 	}
 }
 
-func (m *monitor) release(p partition, first, last event.Offset, ended func(holder) bool) {
-	held := m.held[p]
+func (m *monitor) untrackLastDeliveries(p partitionKey, first, last event.Offset, ended func(lastDelivery) bool) {
+	held := m.lastDeliveries[p]
 	before := len(held)
-	maps.DeleteFunc(held, func(offset int64, h holder) bool { return int64(first) <= offset && offset <= int64(last) && ended(h) })
-	m.nHeld -= before - len(held)
+	maps.DeleteFunc(held, func(offset int64, h lastDelivery) bool {
+		return int64(first) <= offset && offset <= int64(last) && ended(h)
+	})
+	m.lastDeliveryCount -= before - len(held)
 	if before > 0 && len(held) == 0 {
-		delete(m.held, p)
+		delete(m.lastDeliveries, p)
 	}
 }
 
-// summary is the state of the fleet.
-type summary struct {
+// fleetSummary is the state of the fleet.
+type fleetSummary struct {
 	kafkalog.Status
-	lines, alive, orphaned int64
-	silent, orphans        []live.Note
-	lacks                  []coverage.Gap
-	runsErr                error // why silent proxies may be missing
+	eventCount, alive, orphaned int64
+	silent, orphans             []live.Note
+	gaps                        []coverage.Gap
+	runsErr                     error // why silent proxies may be missing
 }
 
-func (m *monitor) summary() summary {
+func (m *monitor) summarizeFleet() fleetSummary {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	s, now := summary{Status: m.currentStatus(), lines: m.lines, runsErr: m.runs.Err()}, m.now()
-	silent := func(r *roster.Run) bool { return m.isSilent(r, time.Time{}) }
+
+	s, now := fleetSummary{
+		Status:     m.topicStatusLocked(),
+		eventCount: m.eventCount,
+		runsErr:    m.runs.Err(),
+	}, m.brokerNow()
+
+	silent := func(r *roster.Run) bool { return m.isUnresponsive(r, time.Time{}) }
 	if s.Offline != "" {
-		s.lacks = append(s.lacks, coverage.OfflineEvents(s.Offline, now))
+		s.gaps = append(s.gaps, coverage.OfflineEvents(s.Offline, now))
 	}
+
 	replicas := m.runs.Replicas()
 	for r := range m.runs.All() {
 		switch {
 		case r.HasEnded() || r.LastHeartbeatAt.IsZero():
-		case silent(r) && replicas.MayServe(r, m.selected.selects):
+		case silent(r) && replicas.MayServe(r, m.selected.selectsGroup):
 			lack := coverage.Silence(r.Stream, r.LastHeartbeatAt, replicas.Groups(r))
-			lack.To = r.LastHeartbeatAt.Add(audittopic.SilentAfter) // as in explain, it does not concern records with later events
-			s.lacks = append(s.lacks, lack)
+			// as in explain, it does not concern records with later events
+			lack.To = r.LastHeartbeatAt.Add(audittopic.SilentAfter)
+			s.gaps = append(s.gaps, lack)
 			proxy := coverage.ProxyOf(r.Stream)
-			s.silent = append(s.silent, live.Note{Kind: "proxy_silent", Proxy: proxy, Time: r.LastHeartbeatAt.UnixMilli(),
-				Text: fmt.Sprintf("Proxy %s has fallen silent: it is gone, or cannot reach the audit topic", proxy)})
-		case r.MayServe(m.selected.selects):
+			s.silent = append(s.silent, live.Note{
+				Kind:  "proxy_silent",
+				Proxy: proxy,
+				Time:  r.LastHeartbeatAt.UnixMilli(),
+				Text:  fmt.Sprintf("Proxy %s has fallen silent: it is gone, or cannot reach the audit topic", proxy),
+			})
+		case r.MayServe(m.selected.selectsGroup):
 			s.alive++
 		}
 	}
-	for p, held := range m.held {
+
+	for p, held := range m.lastDeliveries {
 		var orphans []int64
 		for offset, h := range held {
 			if !h.run.Stopped && (h.run.HasEnded() || silent(h.run)) {
@@ -233,43 +263,67 @@ func (m *monitor) summary() summary {
 		}
 		if n := int64(len(orphans)); n > 0 {
 			first := slices.Min(orphans)
-			s.orphaned, s.orphans = s.orphaned+n, append(s.orphans, orphanNote(p, first, n, held[first]))
+			s.orphaned, s.orphans = s.orphaned+n, append(s.orphans, orphanedRecordsNote(p, first, n, held[first]))
 		}
 	}
+
 	return s
 }
 
-func orphanNote(p partition, offset, records int64, h holder) live.Note {
+func orphanedRecordsNote(p partitionKey, offset, records int64, h lastDelivery) live.Note {
 	more := ""
 	if records > 1 {
 		more = fmt.Sprintf(" and %d more", records-1)
 	}
+
 	proxy := coverage.ProxyOf(h.run.Stream)
 	return live.Note{
-		Kind: "last_delivery_orphaned", Proxy: proxy, Time: cmp.Or(h.run.LastHeartbeatAt, h.since).UnixMilli(),
-		Group: p.group, Topic: h.topic, Partition: &p.index, Offset: &offset, Records: records,
-		Text: fmt.Sprintf("%s/%d/%d%s may be lost without a dead letter: the log of %s ends during the last delivery", h.topic, p.index, offset, more, proxy),
+		Kind:      "last_delivery_orphaned",
+		Proxy:     proxy,
+		Time:      cmp.Or(h.run.LastHeartbeatAt, h.since).UnixMilli(),
+		Group:     p.group,
+		Topic:     h.topic,
+		Partition: &p.index,
+		Offset:    &offset,
+		Records:   records,
+		Text: fmt.Sprintf(
+			"%s/%d/%d%s may be lost without a dead letter: the log of %s ends during the last delivery",
+			h.topic, p.index, offset, more, proxy),
 	}
 }
 
-func (m *monitor) notes() (all []live.Note) {
-	s := m.summary()
+func (m *monitor) problemNotes() (all []live.Note) {
+	s := m.summarizeFleet()
 	if !s.Connected {
-		all = append(all, live.Note{Kind: "topic_unreadable", Text: "This page is not up to date: it waits for the audit topic"})
+		all = append(all, live.Note{
+			Kind: "topic_unreadable",
+			Text: "This page is not up to date: it waits for the audit topic",
+		})
 	}
+
 	if s.runsErr != nil {
-		all = append(all, live.Note{Kind: "topic_skipped", Text: "Silent proxies may not be noticed: " + s.runsErr.Error()})
+		all = append(all, live.Note{
+			Kind: "topic_skipped",
+			Text: "Silent proxies may not be noticed: " + s.runsErr.Error(),
+		})
 	}
+
 	// A finding names a silent proxy at first. The alert about it lasts longer, and sends its reader to this page.
 	covered := time.Now().Add(-live.FindingsWindow).UnixMilli()
 	longSilent := slices.DeleteFunc(s.silent, func(n live.Note) bool { return n.Time >= covered })
 	for _, notes := range [][]live.Note{s.orphans, longSilent} {
-		slices.SortFunc(notes, func(a, b live.Note) int { return cmp.Or(cmp.Compare(b.Time, a.Time), cmp.Compare(a.Text, b.Text)) })
+		slices.SortFunc(notes, func(a, b live.Note) int {
+			return cmp.Or(cmp.Compare(b.Time, a.Time), cmp.Compare(a.Text, b.Text))
+		})
 		all = append(all, notes[:min(len(notes), maxNotes)]...)
 		if len(notes) > maxNotes {
-			all = append(all, live.Note{Kind: notes[0].Kind, Text: fmt.Sprintf("There are %d more like these", len(notes)-maxNotes)})
+			all = append(all, live.Note{
+				Kind: notes[0].Kind,
+				Text: fmt.Sprintf("There are %d more like these", len(notes)-maxNotes),
+			})
 		}
 	}
+
 	for _, text := range s.Notes() {
 		all = append(all, live.Note{Kind: "topic_skipped", Text: "Audit topic: " + text})
 	}

@@ -11,44 +11,49 @@ import (
 	"github.com/ackproxy/ackproxy/internal/kafka/sharelag"
 )
 
-// othersPerRound is how many groups outside the audit log a round asks about. A shared cluster can have hundreds, and each costs the
-// brokers a read of its state.
-const othersPerRound = 8
+// rotatingGroupsPerRound is how many groups outside the audit log a round asks about. A shared cluster can have
+// hundreds, and each costs the brokers a read of its state.
+const rotatingGroupsPerRound = 8
 
 // rotatingSnapshots has the latest snapshot of each group that is queried in turn.
-type otherGroups map[string]*sharelag.Snapshot
+type rotatingSnapshots map[string]*sharelag.Snapshot
 
-// pruneAndSelect evicts old snapshots, and returns the snapshots of groups. Unlisted groups stay for a while, because one listing may have failed.
-func (o otherGroups) of(groups []string) map[string]*sharelag.Snapshot {
+// pruneAndSelect evicts old snapshots, and returns the snapshots of groups. Unlisted groups stay for a while, because
+// one listing may have failed.
+func (s rotatingSnapshots) pruneAndSelect(groups []string) map[string]*sharelag.Snapshot {
 	const maxAge = 15 * time.Minute // longer than the turns of live.MaxLagGroups groups take
-	maps.DeleteFunc(o, func(_ string, survey *sharelag.Snapshot) bool { return time.Since(survey.At) > maxAge })
+	maps.DeleteFunc(s, func(_ string, survey *sharelag.Snapshot) bool { return time.Since(survey.At) > maxAge })
 	known := map[string]*sharelag.Snapshot{}
 	for _, group := range groups {
-		if o[group] != nil {
-			known[group] = o[group]
+		if s[group] != nil {
+			known[group] = s[group]
 		}
 	}
 	return known
 }
 
-// askNext queries the groups whose lag is oldest.
-func (o otherGroups) askNext(ctx context.Context, source *kgo.Client, groups []string) error {
+// refreshOldest queries the groups whose lag is oldest.
+func (s rotatingSnapshots) refreshOldest(ctx context.Context, source *kgo.Client, groups []string) error {
 	askedAt := func(group string) (at time.Time) {
-		if o[group] != nil {
-			return o[group].At
+		if s[group] != nil {
+			return s[group].At
 		}
 		return at
 	}
-	groups = slices.SortedStableFunc(slices.Values(groups), func(a, b string) int { return askedAt(a).Compare(askedAt(b)) })
-	groups = groups[:min(len(groups), othersPerRound)]
+
+	groups = slices.SortedStableFunc(slices.Values(groups), func(a, b string) int {
+		return askedAt(a).Compare(askedAt(b))
+	})
+	groups = groups[:min(len(groups), rotatingGroupsPerRound)]
 	survey := sharelag.TakeSnapshot(ctx, source, groups...)
+
 	for _, group := range groups {
 		latest := *survey
-		if o[group] != nil {
-			latest.Earlier = new(*o[group])
+		if s[group] != nil {
+			latest.Earlier = new(*s[group])
 			latest.Earlier.Earlier = nil
 		}
-		o[group] = &latest
+		s[group] = &latest
 	}
 	return survey.Err
 }

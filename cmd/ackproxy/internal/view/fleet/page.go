@@ -1,4 +1,5 @@
-// Package fleet combines all proxies that write to one audit topic. It provides the history of a record, the web UI, and metrics about proxies that are gone. Start with Page; Find searches for one record.
+// Package fleet combines all proxies that write to one audit topic. It provides the history of a record, the web UI,
+// and metrics about proxies that are gone. Start with Page; Find searches for one record.
 package fleet
 
 import (
@@ -35,14 +36,14 @@ type Page struct {
 	groups  groupFilter
 }
 
-// noLog is the log of a page without an audit topic. It never has an event.
-type noLog struct {
+// emptyLog is the log of a page without an audit topic. It never has an event.
+type emptyLog struct {
 	ctx   context.Context
 	begun bool
 }
 
 // Next implements source.Source.
-func (l *noLog) Next() (source.Batch, error) {
+func (l *emptyLog) Next() (source.Batch, error) {
 	if l.begun {
 		<-l.ctx.Done()
 	}
@@ -51,17 +52,21 @@ func (l *noLog) Next() (source.Batch, error) {
 }
 
 // Close implements source.Source.
-func (*noLog) Close() error { return nil }
+func (*emptyLog) Close() error { return nil }
 
 // NewBrokersPage returns a page with what the brokers alone know. It shows nothing before Run and WatchLag are called.
 func NewBrokersPage() *Page {
 	p := &Page{}
 	p.live = live.New(live.Config{
-		Open:    func(ctx context.Context) source.Source { return &noLog{ctx: ctx} },
+		Open:    func(ctx context.Context) source.Source { return &emptyLog{ctx: ctx} },
 		Brokers: p.lag.Latest,
-		Notes:   p.lag.notes,
+		Notes:   p.lag.brokerErrorNotes,
 		About: func() live.About {
-			return live.About{Cluster: "the brokers alone, without an audit topic" + p.groups.title, Version: buildinfo.ReadVersion().Version, Bootstrap: "HOST:PORT"}
+			return live.About{
+				Cluster:   "the brokers alone, without an audit topic" + p.groups.title,
+				Version:   buildinfo.ReadVersion().Version,
+				Bootstrap: "HOST:PORT",
+			}
 		},
 	})
 	return p
@@ -74,30 +79,49 @@ func NewPage(topic *kafkalog.Topic, warn source.Warn) *Page {
 	p.live = live.New(live.Config{
 		Open: func(ctx context.Context) source.Source {
 			return topic.Follow(ctx, kafkalog.FollowOptions{
-				Backlog: pageBacklog, Exclude: p.groups.excludesLine, Wait: true, Warn: warn,
-				Heartbeat: p.monitor.entry, ProxyStatus: p.monitor.entry, Status: p.monitor.setStatus,
+				Backlog:     pageBacklog,
+				Exclude:     p.groups.excludesEvent,
+				Wait:        true,
+				Warn:        warn,
+				Heartbeat:   p.monitor.handleIndexEntry,
+				ProxyStatus: p.monitor.handleIndexEntry,
+				Status:      p.monitor.setTopicStatus,
 			})
 		},
 		Events: func(ctx context.Context) source.Source {
-			return topic.Follow(ctx, kafkalog.FollowOptions{Backlog: kafkalog.RecentRecords, Exclude: p.groups.excludesLine, Warn: quiet})
+			return topic.Follow(ctx, kafkalog.FollowOptions{
+				Backlog: kafkalog.RecentRecords,
+				Exclude: p.groups.excludesEvent,
+				Warn:    quiet,
+			})
 		},
 		Stories: func(ctx context.Context, record source.Record, group string) ([]*story.Story, error) {
 			return Stories(ctx, topic, record, group, quiet)
 		},
-		About: p.about, Notes: p.monitor.notes, OnEvent: p.monitor.event, Roster: p.monitor.roster,
-		ProxyGone: p.monitor.isGone, Brokers: p.lag.Latest, Connected: func() bool { return p.monitor.reading().Complete() },
-		Sink: roster.TopicSinkPrefix, Lacks: func() []coverage.Gap { return p.monitor.summary().lacks },
+		About:        p.describeFleet,
+		Notes:        p.monitor.problemNotes,
+		OnEvent:      p.monitor.handleEvent,
+		Roster:       p.monitor.cachedRoster,
+		ProxyGone:    p.monitor.isProxyGone,
+		Brokers:      p.lag.Latest,
+		Connected:    func() bool { return p.monitor.topicStatus().Complete() },
+		Sink:         roster.TopicSinkPrefix,
+		ExternalGaps: func() []coverage.Gap { return p.monitor.summarizeFleet().gaps },
 	})
 	return p
 }
 
-func (p *Page) about() live.About {
-	n := p.monitor.summary().alive
+func (p *Page) describeFleet() live.About {
+	n := p.monitor.summarizeFleet().alive
 	noun := "proxies"
 	if n == 1 {
 		noun = "proxy"
 	}
-	return live.About{Cluster: fmt.Sprintf("%s, %d %s%s", p.topic.Name, n, noun, p.groups.title), Version: buildinfo.ReadVersion().Version, Bootstrap: "PROXY:PORT"}
+	return live.About{
+		Cluster:   fmt.Sprintf("%s, %d %s%s", p.topic.Name, n, noun, p.groups.title),
+		Version:   buildinfo.ReadVersion().Version,
+		Bootstrap: "PROXY:PORT",
+	}
 }
 
 // SetTarget says how the commands of findings reach the proxies. Call it before Run.
@@ -110,23 +134,26 @@ func (p *Page) Run(ctx context.Context) error { return p.live.Run(ctx) }
 // more has metrics besides the page's own.
 func (p *Page) Handler(anywhere bool, more ...prometheus.Collector) http.Handler {
 	metrics := prometheus.NewRegistry()
-	metrics.MustRegister(p, collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	metrics.MustRegister(p, collectors.NewGoCollector(),
+		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	metrics.MustRegister(more...)
 	mux := http.NewServeMux()
 	mux.Handle("GET /metrics", promhttp.HandlerFor(metrics, promhttp.HandlerOpts{MaxRequestsInFlight: 4}))
 	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "ok") })
 	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, r *http.Request) {
-		if p.monitor != nil && !p.monitor.reading().Connected && !p.awaitsFirstProxy(r.Context()) {
+		if p.monitor != nil && !p.monitor.topicStatus().Connected && !p.awaitsFirstProxy(r.Context()) {
 			http.Error(w, "waiting for the audit topic", http.StatusServiceUnavailable)
 			return
 		}
 		fmt.Fprintln(w, "ok")
 	})
+
 	p.live.Routes(mux, anywhere)
 	return mux
 }
 
-// awaitsFirstProxy reports whether the brokers accept the page's credentials, and say that the topic does not exist yet.
+// awaitsFirstProxy reports whether the brokers accept the page's credentials, and say that the topic does not exist
+// yet.
 func (p *Page) awaitsFirstProxy(ctx context.Context) bool {
 	_, err := kafkaclient.Topic(ctx, p.topic.Client().Client, p.topic.Name)
 	return errors.Is(err, kerr.UnknownTopicOrPartition)

@@ -10,98 +10,115 @@ import (
 // transition is a method of story.Latest that applies an event.
 type transition func(story.Latest, *story.Event, int64) story.Latest
 
-// apply applies an event to offsets that it treats alike. It returns the number of records for which the event is no
-// repetition.
-func (m *model) apply(w *window, e *story.Event, by *member, next transition, first, last int64) (records int64) {
-	if !ranged(first, last) {
+// applyToOffsets applies an event to offsets that it treats alike. It returns the number of records for which the event
+// is no repetition.
+func (m *model) applyToOffsets(
+	w *window,
+	e *story.Event,
+	actor *member,
+	next transition,
+	first, last int64,
+) (records int64) {
+	if !isDisplayableRange(first, last) {
 		return 0
 	}
 	if e.Type == event.TypeAcquire {
-		w.noticeReset(e, first)
+		w.clearIfGroupWasReset(e, first)
 	}
+
 	for first <= last {
-		end, forgotten := w.forgotten.extent(first, last)
-		w.edit(first, end, func(old run) delivery {
-			d := delivery{next(old.Latest, e, old.first), old.to}
-			if d != old.delivery || old.Size() > 0 && !confirmed(e) {
-				records += old.records()
+		end, isEvicted := w.evicted.uniformRangeEnd(first, last)
+		w.updateRanges(first, end, func(old deliveryRange) delivery {
+			d := delivery{Latest: next(old.Latest, e, old.first), holder: old.holder}
+			if d != old.delivery || (old.Size() > 0 && !isConfirmedByBroker(e)) {
+				records += old.recordCount()
 			}
-			if expired := int64(d.Expiries-old.Expiries) * old.records(); expired > 0 && !(forgotten && e.Type == event.TypeAck) {
-				w.recent.at(e.At()).Lapsed += expired
-				m.count(w, e, by, lapsed, expired)
+			if expired := int64(d.Expiries-old.Expiries) * old.recordCount(); expired > 0 &&
+				!(isEvicted && e.Type == event.TypeAck) {
+				w.recent.countersAt(e.At()).Lapsed += expired
+				m.addToRates(w, e, actor, counterLapsed, expired)
 			}
-			if forgotten { // a late event must not bring a settled record back
+
+			if isEvicted { // a late event must not bring a settled record back
 				return old.delivery
 			}
-			d.to = m.holder(&d, by)
+
+			d.holder = m.latestHolder(&d, actor)
 			return d
 		})
 		first = end + 1
 	}
+
 	return records
 }
 
-// holder returns the member that has the latest delivery, after an event from actor.
-func (m *model) holder(d *delivery, by *member) *member {
+// latestHolder returns the member that has the latest delivery, after an event from actor.
+func (m *model) latestHolder(d *delivery, actor *member) *member {
 	id := d.Holder().Member
-	if id == by.id {
-		return by
+	if id == actor.id {
+		return actor
 	}
-	known, _ := m.members.Peek(memberKey{by.group, id})
-	return cmp.Or(known, d.to, by)
+	known, _ := m.members.Peek(memberKey{group: actor.group, id: id})
+	return cmp.Or(known, d.holder, actor)
 }
 
-func (m *model) acquire(w *window, e *story.Event, by *member) {
-	w.lock = cmp.Or(e.Lease.LockTimeoutMs, w.lock)
+func (m *model) applyAcquire(w *window, e *story.Event, actor *member) {
+	w.lockMs = cmp.Or(e.Lease.LockTimeoutMs, w.lockMs)
 	for _, r := range e.Lease.Ranges {
 		n := int64(0)
 		for _, marker := range e.Lease.Markers {
 			if r.First <= marker && marker <= r.Last {
-				n += m.apply(w, e, by, story.Latest.Acquire, int64(r.First), int64(marker)-1)
-				m.apply(w, e, by, story.Latest.Acquire, int64(marker), int64(marker))
+				n += m.applyToOffsets(w, e, actor, story.Latest.Acquire, int64(r.First), int64(marker)-1)
+				m.applyToOffsets(w, e, actor, story.Latest.Acquire, int64(marker), int64(marker))
 				r.First = marker + 1
 			}
 		}
-		n += m.apply(w, e, by, story.Latest.Acquire, int64(r.First), int64(r.Last))
+
+		n += m.applyToOffsets(w, e, actor, story.Latest.Acquire, int64(r.First), int64(r.Last))
 		if r.Count > 1 {
-			w.recent.at(e.At()).Again += n
-			m.count(w, e, by, again, n)
+			w.recent.countersAt(e.At()).Again += n
+			m.addToRates(w, e, actor, counterRedelivered, n)
 		}
 	}
 }
 
-func (m *model) lapse(w *window, e *story.Event, by *member) {
+func (m *model) applyLapse(w *window, e *story.Event, actor *member) {
 	for _, r := range e.Lease.Ranges {
-		m.apply(w, e, by, story.Latest.Lapse, int64(r.First), int64(r.Last))
+		m.applyToOffsets(w, e, actor, story.Latest.Lapse, int64(r.First), int64(r.Last))
 	}
 }
 
-func (m *model) deadLetter(w *window, e *story.Event, by *member) {
+func (m *model) applyDeadLetter(w *window, e *story.Event, actor *member) {
 	for i := range e.DeadLetters {
 		for _, r := range e.DeadLetters[i].Ranges {
-			m.apply(w, e, by, story.Latest.DeadLetter, int64(r.First), int64(r.Last))
+			m.applyToOffsets(w, e, actor, story.Latest.DeadLetter, int64(r.First), int64(r.Last))
 		}
 	}
 }
 
-// ack applies an acknowledgement to a window.
-func (m *model) ack(w *window, e *story.Event, by *member) {
-	w.lock = cmp.Or(w.lock, int64(e.Ack.LockTimeoutMs)) // the delivery of a renewed record may be long ago
-	m.notes.ack(e, w)
+// applyAck applies an acknowledgement to a window.
+func (m *model) applyAck(w *window, e *story.Event, actor *member) {
+	w.lockMs = cmp.Or(w.lockMs, int64(e.Ack.LockTimeoutMs)) // the delivery of a renewed record may be long ago
+	m.notes.addAckProblems(e, w)
 	for first, last := range e.AckedRanges() {
-		_, sent := e.Ack.Types(first)
-		m.answered(w, e, by, sent, m.apply(w, e, by, story.Latest.Acknowledge, first, last))
+		_, ackType := e.Ack.Types(first)
+		m.countAckResult(w, e, actor, ackType, m.applyToOffsets(w, e, actor, story.Latest.Acknowledge, first, last))
 	}
 }
 
-// answered counts acknowledged records.
-func (m *model) answered(w *window, e *story.Event, by *member, sent string, records int64) {
-	what, known := map[string]int{"accept": accept, "release": release, "reject": reject}[sent]
+// countAckResult counts acknowledged records.
+func (m *model) countAckResult(w *window, e *story.Event, actor *member, ackType string, records int64) {
+	counter, known := map[string]int{
+		"accept":  counterAccept,
+		"release": counterRelease,
+		"reject":  counterReject,
+	}[ackType]
+
 	switch {
 	case e.Verdict.State == event.VerdictRefused:
-		w.recent.at(e.At()).Refused += records
-		m.count(w, e, by, refused, records)
+		w.recent.countersAt(e.At()).Refused += records
+		m.addToRates(w, e, actor, counterRefused, records)
 	case e.Verdict.State == event.VerdictAccepted && known:
-		m.count(w, e, by, what, records)
+		m.addToRates(w, e, actor, counter, records)
 	}
 }

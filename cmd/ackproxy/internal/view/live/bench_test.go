@@ -21,31 +21,36 @@ import (
 func crowd(now time.Time, round int) []byte {
 	var b strings.Builder
 	line := func(typ, when, member, rest string, group, partition int) {
-		fmt.Fprintf(&b, `{"v":1,"type":%q,"stream":{"id":"proxy/1"},"time":{%q:%q,"reply":%[3]q},"actor":{"member_id":%[4]q,"claimed":{"client_id":%[4]q}},"target":{"group":"group-%d","topic":"topic-%d","topic_id":"t%[6]d","partition":%d},%s}`+"\n",
+		fmt.Fprintf(&b,
+			`{"v":1,"type":%q,"stream":{"id":"proxy/1"},"time":{%q:%q,"reply":%[3]q},"actor":{"member_id":%[4]q,"claimed":{"client_id":%[4]q}},"target":{"group":"group-%d","topic":"topic-%d","topic_id":"t%[6]d","partition":%d},%s}`+"\n",
 			typ, when, stamp(now), member, group, partition/32, partition%32, rest)
 	}
+
 	for group := range 25 {
 		for p := range 400 {
 			first := 1000 + round*60
 			for i := range 2 {
 				member := fmt.Sprintf("group-%d-%d", group, (p*3+i*41+round)%200)
-				line("share.acquire", "event", member, fmt.Sprintf(`"lease":{"connection":"c","ranges":[{"first":%d,"last":%d,"count":1}],"records":30,"lock_timeout_ms":30000}`,
-					first+i*30, first+i*30+29), group, p)
+				line("share.acquire", "event", member,
+					fmt.Sprintf(`"lease":{"connection":"c","ranges":[{"first":%d,"last":%d,"count":1}],"records":30,"lock_timeout_ms":30000}`,
+						first+i*30, first+i*30+29), group, p)
 				if i == 0 || p%7 > 0 {
-					line("share.ack", "request", member, fmt.Sprintf(`"request":{"carrier":"share_fetch"},"ack":{"asked":[{"first":%d,"last":%d,"type":"accept"},{"first":%d,"last":%[3]d,"type":"release"}],"forwarded":"same",`+
-						`"delivery":[{"first":%[1]d,"last":%[3]d,"count":1,"acquired":%[4]q,"held_ms":1,"lock_ms":30000}],"records":30},"verdict":{"state":"accepted"}`,
-						first+i*30, first+i*30+9+p%15, first+i*30+10+p%15, stamp(now)), group, p)
+					line("share.ack", "request", member,
+						fmt.Sprintf(`"request":{"carrier":"share_fetch"},"ack":{"asked":[{"first":%d,"last":%d,"type":"accept"},{"first":%d,"last":%[3]d,"type":"release"}],"forwarded":"same",`+
+							`"delivery":[{"first":%[1]d,"last":%[3]d,"count":1,"acquired":%[4]q,"held_ms":1,"lock_ms":30000}],"records":30},"verdict":{"state":"accepted"}`,
+							first+i*30, first+i*30+9+p%15, first+i*30+10+p%15, stamp(now)), group, p)
 				}
 			}
 		}
 	}
+
 	return []byte(b.String())
 }
 
 func crowded(tb testing.TB, now time.Time) *feed {
 	f := &feed{model: newModel()}
 	for round := range 3 {
-		f.read(source.Batch{}, new(Live).parse(crowd(now, round)), false)
+		f.applyBatch(source.Batch{}, new(Live).parseEvents(crowd(now, round)), false)
 	}
 	if n, members := f.model.windows.Len(), f.model.members.Len(); n != 10_000 || members != 5000 {
 		tb.Fatalf("got %d windows and %d members, want 10000 and 5000", n, members)
@@ -62,12 +67,13 @@ func BenchmarkViewer(b *testing.B) {
 	bytes := 0
 	for b.Loop() {
 		now = now.Add(time.Second)
-		event, err := v.next(now, &Config{About: func() About { return About{} }})
+		event, err := v.nextUpdate(now, &Config{About: func() About { return About{} }})
 		if err != nil {
 			b.Fatal(err)
 		}
 		bytes += len(event)
 	}
+
 	b.ReportMetric(float64(bytes)/float64(b.N), "bytes/s")
 }
 
@@ -79,7 +85,7 @@ func BenchmarkLines(b *testing.B) {
 	b.SetBytes(int64(len(lines)))
 	for b.Loop() {
 		f := &feed{model: newModel()} // repeated lines would cost less
-		f.read(source.Batch{}, new(Live).parse(lines), false)
+		f.applyBatch(source.Batch{}, new(Live).parseEvents(lines), false)
 	}
 	b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N*n), "ns/line")
 }
@@ -91,6 +97,7 @@ func BenchmarkFirstFrame(b *testing.B) {
 		b.Fatal(err)
 	}
 	defer a.Close(b.Context())
+
 	began := time.Now()
 	go func(ctx context.Context) {
 		for offset := int64(0); ctx.Err() == nil; time.Sleep(time.Millisecond) {
@@ -99,10 +106,12 @@ func BenchmarkFirstFrame(b *testing.B) {
 			}
 		}
 	}(b.Context())
+
 	time.Sleep(time.Second) // fills the backlog
 	var longest time.Duration
 	for b.Loop() {
-		server, asked := httptest.NewServer(New(Config{Open: opener(a), About: func() About { return About{} }})), time.Now()
+		server, asked := httptest.NewServer(New(Config{Open: opener(a), About: func() About { return About{} }})),
+			time.Now()
 		answer, err := http.Get(server.URL)
 		if err == nil {
 			_, err = bufio.NewReader(answer.Body).ReadString('\n')
@@ -110,10 +119,12 @@ func BenchmarkFirstFrame(b *testing.B) {
 		if err != nil {
 			b.Fatal(err)
 		}
+
 		longest = max(longest, time.Since(asked))
 		answer.Body.Close()
 		server.Close()
 	}
+
 	b.ReportMetric(longest.Seconds(), "s-longest")
 	b.ReportMetric(float64(a.Stats().Written)/time.Since(began).Seconds(), "events/s")
 }

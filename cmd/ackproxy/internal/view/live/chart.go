@@ -20,10 +20,11 @@ type chartView struct {
 	Accepted []*int64 `json:"accepted,omitempty"`
 	Released []*int64 `json:"released,omitempty"`
 	Rejected []*int64 `json:"rejected,omitempty"`
-	Waiting  []*int64 `json:"waiting,omitempty"` // not yet delivered at the end of the column, in the partitions for which that is known
-	LagNow   []*int64 `json:"lag_now,omitempty"` // only in the last column
-	LagAt    int64    `json:"lag_at,omitempty"`  // when the brokers reported LagNow, in milliseconds
-	Bands    []band   `json:"bands,omitempty"`   // the most important first
+	// not yet delivered at the end of the column, in the partitions for which that is known
+	Waiting []*int64 `json:"waiting,omitempty"`
+	LagNow  []*int64 `json:"lag_now,omitempty"` // only in the last column
+	LagAt   int64    `json:"lag_at,omitempty"`  // when the brokers reported LagNow, in milliseconds
+	Bands   []band   `json:"bands,omitempty"`   // the most important first
 }
 
 // band is the period of a limit, or one in which a rule has acted on acknowledgements. Its times are in milliseconds.
@@ -35,11 +36,15 @@ type band struct {
 	Pause bool   `json:"pause,omitempty"` // its members get no records
 }
 
-func chartOf(s *timeline.Series, r *findings.Report, group string) *chartView {
+func buildChart(s *timeline.Series, r *findings.Report, group string) *chartView {
 	c := &chartView{
-		Accepted: s.Total(timeline.Accepted, ""), Released: s.Total(timeline.Released, ""), Rejected: s.Total(timeline.Rejected, ""),
-		Waiting: s.Total(timeline.Lag, timeline.LagBeyondLog), LagNow: s.Total(timeline.Lag, timeline.LagNow),
+		Accepted: s.Total(timeline.Accepted, ""),
+		Released: s.Total(timeline.Released, ""),
+		Rejected: s.Total(timeline.Rejected, ""),
+		Waiting:  s.Total(timeline.Lag, timeline.LagBeyondLog),
+		LagNow:   s.Total(timeline.Lag, timeline.LagNow),
 	}
+
 	for i := range r.Limits {
 		if l := &r.Limits[i]; l.Group == group && !l.DryRun {
 			b := band{Label: limitLabel(l), From: l.Since.UnixMilli(), Limit: true, Pause: l.Pause}
@@ -49,6 +54,7 @@ func chartOf(s *timeline.Series, r *findings.Report, group string) *chartView {
 			c.Bands = append(c.Bands, b)
 		}
 	}
+
 	c.Bands = append(c.Bands, ruleBands(s, r, group)...)
 	c.Bands = c.Bands[:min(len(c.Bands), maxBands)]
 	return c
@@ -63,6 +69,7 @@ func ruleBands(s *timeline.Series, r *findings.Report, group string) (bands []ba
 			if r.Topics[i].Group != group || !isEnforcedRule || slices.Contains(rules, count.Rule) {
 				continue
 			}
+
 			rules = append(rules, count.Rule)
 			label := "Rule " + term.Visible(count.Rule) + " acts"
 			for _, start := range s.ColumnsWith(timeline.Policy, count.Policy+" "+count.Rule+" ") {
@@ -75,6 +82,7 @@ func ruleBands(s *timeline.Series, r *findings.Report, group string) (bands []ba
 			}
 		}
 	}
+
 	return bands
 }
 
@@ -91,21 +99,22 @@ var limitKinds = []struct {
 	{"capped", func(*findings.FetchLimit) bool { return true }},
 }
 
-// kindOf returns an index into limitKinds.
-func kindOf(l *findings.FetchLimit) (i int) {
+// limitKindIndex returns an index into limitKinds.
+func limitKindIndex(l *findings.FetchLimit) (i int) {
 	for !limitKinds[i].fits(l) {
 		i++
 	}
 	return i
 }
 
-// isForGroup reports whether a limit is known to be for all members. The log of one proxy shows that only for a pause: one that selects a proxy is a member removal.
-func isForGroup(l *findings.FetchLimit) bool {
-	return l.AllMembers && len(l.NotOn) == 0 && (len(l.Proxies) > 1 || l.Pause && !l.Leave)
+// appliesToWholeGroup reports whether a limit is known to be for all members. The log of one proxy shows that only for
+// a pause: one that selects a proxy is a member removal.
+func appliesToWholeGroup(l *findings.FetchLimit) bool {
+	return l.AllMembers && len(l.NotOn) == 0 && (len(l.Proxies) > 1 || (l.Pause && !l.Leave))
 }
 
 func limitLabel(l *findings.FetchLimit) string {
-	label := whomOf(l) + " " + limitKinds[kindOf(l)].words
+	label := describeLimitedMembers(l) + " " + limitKinds[limitKindIndex(l)].words
 	if l.Reason == event.ReasonRule {
 		return label + " by a rule"
 	}
@@ -115,15 +124,16 @@ func limitLabel(l *findings.FetchLimit) string {
 	return label
 }
 
-// whomOf names the members of a limit.
-func whomOf(l *findings.FetchLimit) string {
+// describeLimitedMembers names the members of a limit.
+func describeLimitedMembers(l *findings.FetchLimit) string {
 	var clients []string
 	for _, m := range l.Members {
 		clients = append(clients, m.ClientID)
 	}
+
 	clients = slices.Compact(slices.Sorted(slices.Values(clients)))
 	switch {
-	case isForGroup(l):
+	case appliesToWholeGroup(l):
 		return "Group"
 	case l.AllMembers && len(l.Proxies) == 1:
 		return "Members on " + term.Visible(l.Proxies[0])
@@ -132,28 +142,31 @@ func whomOf(l *findings.FetchLimit) string {
 	case len(l.Members) > 1:
 		return fmt.Sprint(len(l.Members), " members")
 	}
+
 	return "Some members"
 }
 
-// limitsInForce returns the words for the most severe limit of each group.
-func limitsInForce(r *findings.Report) map[string]string {
+// activeLimitLabelsByGroup returns the words for the most severe limit of each group.
+func activeLimitLabelsByGroup(r *findings.Report) map[string]string {
 	words := map[string]string{}
 	kinds := map[string]int{}
 	for i := range r.Limits {
 		l := &r.Limits[i]
 		worst, has := kinds[l.Group]
 		isEnforced := l.State == limitlog.Active && !l.DryRun
-		if !isEnforced || has && worst <= kindOf(l) {
+		if !isEnforced || (has && worst <= limitKindIndex(l)) {
 			continue
 		}
-		kinds[l.Group] = kindOf(l)
+
+		kinds[l.Group] = limitKindIndex(l)
 		whom := ""
-		if !isForGroup(l) && len(l.Members) == 1 {
+		if !appliesToWholeGroup(l) && len(l.Members) == 1 {
 			whom = "a member "
-		} else if !isForGroup(l) {
+		} else if !appliesToWholeGroup(l) {
 			whom = "members "
 		}
-		words[l.Group] = whom + limitKinds[kindOf(l)].words
+		words[l.Group] = whom + limitKinds[limitKindIndex(l)].words
 	}
+
 	return words
 }

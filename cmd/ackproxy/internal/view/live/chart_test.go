@@ -17,13 +17,19 @@ func TestLabelsOfLimits(t *testing.T) {
 		"worker-1 capped by a rule":          {MaxRecords: 5},
 	} {
 		terms.Group, terms.Reason = "billing", event.ReasonRule
-		l := findings.FetchLimit{Terms: terms, State: limitlog.Active, Proxies: []string{"pod-a"}, Members: []event.LimitedMember{{ClientID: "worker-1"}}}
+		l := findings.FetchLimit{
+			Terms:   terms,
+			State:   limitlog.Active,
+			Proxies: []string{"pod-a"},
+			Members: []event.LimitedMember{{ClientID: "worker-1"}},
+		}
 		if got := limitLabel(&l); got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
 		report.Limits = append(report.Limits, l)
 	}
-	if got := limitsInForce(report)["billing"]; got != "paused" {
+
+	if got := activeLimitLabelsByGroup(report)["billing"]; got != "paused" {
 		t.Errorf("the list says %q, want the most severe limit: paused", got)
 	}
 }

@@ -16,11 +16,12 @@ type checksView struct {
 	Reasons map[findings.Question]string               `json:"reasons"` // from a topic with that result
 	Lag     *int64                                     `json:"lag,omitempty"`
 
-	troubles int // checks that have a finding
+	findingCount int // checks that have a finding
 }
 
-// checksFor returns the check results for the groups that a viewer sees, and for the worst of those that have no members. topics are sorted by group.
-func checksFor(topics []findings.Topic, shown groupsView, filter string) []checksView {
+// visibleGroupChecks returns the check results for the groups that a viewer sees, and for the worst of those that have
+// no members. topics are sorted by group.
+func visibleGroupChecks(topics []findings.Topic, shown groupsView, filter string) []checksView {
 	listed := []checksView{}
 	others := []checksView{}
 	for len(topics) > 0 {
@@ -29,28 +30,36 @@ func checksFor(topics []findings.Topic, shown groupsView, filter string) []check
 		if n < 0 {
 			n = len(topics)
 		}
+
 		switch {
 		case slices.ContainsFunc(shown.Rows, func(g groupView) bool { return g.Group == group }):
-			listed = append(listed, checksOf(topics[:n]))
+			listed = append(listed, summarizeGroupChecks(topics[:n]))
 		case !shown.withMembers[group] && strings.Contains(strings.ToLower(group), strings.ToLower(filter)):
-			others = append(others, checksOf(topics[:n]))
+			others = append(others, summarizeGroupChecks(topics[:n]))
 		}
 		topics = topics[n:]
 	}
-	slices.SortStableFunc(others, func(a, b checksView) int { return cmp.Compare(b.troubles, a.troubles) })
+
+	slices.SortStableFunc(others, func(a, b checksView) int { return cmp.Compare(b.findingCount, a.findingCount) })
 	return append(listed, others[:min(len(others), maxGroupRows)]...)
 }
 
-// checksOf sums up the topics of one group.
-func checksOf(topics []findings.Topic) checksView {
-	v := checksView{Group: topics[0].Group, Checks: findings.WorstCheckResults(topics), Reasons: map[findings.Question]string{}}
+// summarizeGroupChecks sums up the topics of one group.
+func summarizeGroupChecks(topics []findings.Topic) checksView {
+	v := checksView{
+		Group:   topics[0].Group,
+		Checks:  findings.WorstCheckResults(topics),
+		Reasons: map[findings.Question]string{},
+	}
+
 	for question, answer := range v.Checks {
 		t := topics[slices.IndexFunc(topics, func(t findings.Topic) bool { return t.Checks[question] == answer })]
 		v.Reasons[question] = t.Topic + ": " + suggest.InText(t.Reasons[question])
 		if answer == findings.Found {
-			v.troubles++
+			v.findingCount++
 		}
 	}
+
 	var lag int64
 	for _, t := range topics {
 		if t.Lag == nil {
@@ -58,6 +67,7 @@ func checksOf(topics []findings.Topic) checksView {
 		}
 		lag += *t.Lag
 	}
+
 	v.Lag = &lag
 	return v
 }

@@ -9,8 +9,9 @@ import (
 //go:embed page
 var files embed.FS
 
-// onlyOwn is the content security policy: the page may load only from this server, and no other page may embed it.
-const onlyOwn = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
+// contentSecurityPolicy is the content security policy: the page may load only from this server, and no other page may
+// embed it.
+const contentSecurityPolicy = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
 
 // Files serves the page.
 func Files() http.Handler {
@@ -18,10 +19,11 @@ func Files() http.Handler {
 	if err != nil {
 		panic(err) // cannot happen, because the file is in the binary
 	}
+
 	serve := http.FileServerFS(page)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		h := w.Header()
-		h.Set("Content-Security-Policy", onlyOwn)
+		h.Set("Content-Security-Policy", contentSecurityPolicy)
 		h.Set("X-Content-Type-Options", "nosniff")
 		h.Set("Referrer-Policy", "no-referrer")
 		h.Set("Cache-Control", "no-cache") // the next start may serve another version

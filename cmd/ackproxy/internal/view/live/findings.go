@@ -20,7 +20,7 @@ import (
 )
 
 // FindingsWindow is the time that findings cover. A record that is still held counts however old it is.
-const FindingsWindow = remembered
+const FindingsWindow = recentPeriod
 
 const (
 	// Findings are computed at most this often, and so that they take a tenth of the time at most.
@@ -39,27 +39,33 @@ type analysis struct {
 	groups   []triage.Group        // the groups in latest, the most urgent first
 	troubled []triage.Group        // the groups with a finding
 	series   map[string]seriesView // timelines for latest, cached for the groups that were viewed
-	began    time.Time             // earlier events are a backlog, which reaches back further for some partitions than for others
-	asked    time.Time             // time of the brokers' snapshot in latest
-	first    uint64                // sequence number of the first event; a proxy keeps only its latest events for the page
-	at       time.Time
-	took     time.Duration
+	// earlier events are a backlog, which reaches back further for some partitions than for others
+	startedAt        time.Time
+	brokersQueriedAt time.Time // time of the brokers' snapshot in latest
+	// sequence number of the first event; a proxy keeps only its latest events for the page
+	firstSeq    uint64
+	computedAt  time.Time
+	computeTime time.Duration
 }
 
 func newAnalysis(sink string) analysis {
-	return analysis{analyzer: findings.New(ledger.Options{Window: FindingsWindow, Sink: sink}), latest: &findings.Report{}, began: time.Now()}
+	return analysis{
+		analyzer:  findings.New(ledger.Options{Window: FindingsWindow, Sink: sink}),
+		latest:    &findings.Report{},
+		startedAt: time.Now(),
+	}
 }
 
-// beginsLate reports whether a report lacks the start of its window, although the log has events from before.
-func (a *analysis) beginsLate(r *findings.Report, now time.Time) bool {
-	return a.first > 1 && now.Sub(r.From) < FindingsWindow
+// missesWindowStart reports whether a report lacks the start of its window, although the log has events from before.
+func (a *analysis) missesWindowStart(r *findings.Report, now time.Time) bool {
+	return a.firstSeq > 1 && now.Sub(r.From) < FindingsWindow
 }
 
 // Report returns what "ackproxy report" would say about the last minutes. It is empty unless Run is
 // running or somebody watches. The caller must not change the result.
 func (l *Live) Report() *findings.Report {
 	report := &findings.Report{}
-	l.withFeed(func(f *feed) { report = f.report(time.Now(), &l.cfg) })
+	l.withFeed(func(f *feed) { report = f.cachedReport(time.Now(), &l.cfg) })
 	return report
 }
 
@@ -74,40 +80,48 @@ func (f *feed) refreshFindings(cfg *Config) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	a := &f.model.analysis
-	if time.Since(cmp.Or(a.at, a.began)) > maxFindingsInterval {
-		f.report(time.Now(), cfg)
+	if time.Since(cmp.Or(a.computedAt, a.startedAt)) > maxFindingsInterval {
+		f.cachedReport(time.Now(), cfg)
 	}
 }
 
-// report returns the current report. The caller holds f.mu.
-func (f *feed) report(now time.Time, cfg *Config) *findings.Report {
+// cachedReport returns the current report. The caller holds f.mu.
+func (f *feed) cachedReport(now time.Time, cfg *Config) *findings.Report {
 	a := &f.model.analysis
-	if now.Sub(a.at) < max(findingsInterval, 10*a.took) {
+	if now.Sub(a.computedAt) < max(findingsInterval, 10*a.computeTime) {
 		return a.latest
 	}
+
 	outside := ledger.ExternalFacts{
-		Silent: map[string]time.Time{}, SilentGroups: map[string][]string{}, OneProxy: cfg.Sink == "", CompleteSince: a.began,
-		NotAsked: "This needs the brokers: run ackproxy live, or ackproxy report, with --upstream HOST:PORT.",
+		Silent:        map[string]time.Time{},
+		SilentGroups:  map[string][]string{},
+		OneProxy:      cfg.Sink == "",
+		CompleteSince: a.startedAt,
+		NotAsked:      "This needs the brokers: run ackproxy live, or ackproxy report, with --upstream HOST:PORT.",
 	}
+
 	if cfg.Brokers != nil {
 		outside.Brokers = cfg.Brokers()
 	} else if cfg.Access != nil {
 		outside.Brokers = f.model.brokers()
-		if outside.Brokers == nil && f.lag.asks.Load() {
+		if outside.Brokers == nil && f.lag.isPolling.Load() {
 			outside.NotAsked = "The brokers have not responded yet."
 		}
 	}
+
 	if cfg.Brokers != nil || outside.Brokers != nil {
 		outside.NotAsked = "The brokers have not listed the group. This needs the cluster of the records, and Describe on the group."
 	}
+
 	// While events are missing, the present is where they end. Otherwise every lock would seem to have expired.
-	if f.behind(now) == 0 && (cfg.Connected == nil || cfg.Connected()) {
+	if f.secondsBehindLog(now) == 0 && (cfg.Connected == nil || cfg.Connected()) {
 		outside.Now = now
 	}
-	outside.Unread = f.unread(now, cfg)
-	f.model.forgetIdle()
-	if cfg.Lacks != nil {
-		for _, gap := range cfg.Lacks() {
+
+	outside.Unread = f.unreadEventsWarning(now, cfg)
+	f.model.evictIdle()
+	if cfg.ExternalGaps != nil {
+		for _, gap := range cfg.ExternalGaps() {
 			if gap.Kind == coverage.Offline {
 				outside.Lacks = append(outside.Lacks, gap)
 			} else {
@@ -116,16 +130,19 @@ func (f *feed) report(now time.Time, cfg *Config) *findings.Report {
 			}
 		}
 	}
+
 	began := time.Now()
 	a.latest = a.analyzer.Snapshot(outside)
 	a.groups = triage.Groups(a.latest)
 	a.troubled = slices.DeleteFunc(slices.Clone(a.groups), func(g triage.Group) bool { return !g.InTrouble() })
 	a.series = map[string]seriesView{}
+
 	if outside.Brokers != nil {
-		a.asked = outside.Brokers.At
+		a.brokersQueriedAt = outside.Brokers.At
 	}
-	a.at = now
-	a.took = time.Since(began)
+
+	a.computedAt = now
+	a.computeTime = time.Since(began)
 	return a.latest
 }
 
@@ -136,15 +153,15 @@ type seriesView struct {
 	Chart *chartView `json:"chart,omitempty"`
 }
 
-func (a *analysis) seriesOf(group string) seriesView {
+func (a *analysis) groupTimeline(group string) seriesView {
 	if !a.hasGroup(group) {
 		return seriesView{}
 	}
 	if _, known := a.series[group]; !known {
 		series := a.analyzer.Series(group)
-		chart := chartOf(series, a.latest, group)
-		chart.LagAt = max(a.asked.UnixMilli(), 0)
-		a.series[group] = seriesView{group, series.Merged(), chart}
+		chart := buildChart(series, a.latest, group)
+		chart.LagAt = max(a.brokersQueriedAt.UnixMilli(), 0)
+		a.series[group] = seriesView{Group: group, Series: series.Merged(), Chart: chart}
 	}
 	return a.series[group]
 }
@@ -153,8 +170,8 @@ func (a *analysis) hasGroup(name string) bool {
 	return slices.ContainsFunc(a.latest.Topics, func(t findings.Topic) bool { return t.Group == name })
 }
 
-// injectionNotes returns a note for each rule that has injected faults.
-func (a *analysis) injectionNotes(q *query) (notes []Note) {
+// injectedFaultNotes returns a note for each rule that has injected faults.
+func (a *analysis) injectedFaultNotes(q *query) (notes []Note) {
 	for _, one := range a.latest.Injected {
 		if q.group == "" || len(one.Groups) == 0 || slices.Contains(one.Groups, q.group) {
 			notes = append(notes, Note{Kind: "faults_injected", Text: one.Text, Time: one.Until.UnixMilli()})
@@ -167,7 +184,7 @@ func (a *analysis) injectionNotes(q *query) (notes []Note) {
 func (a *analysis) limitNotes(q *query) (notes []Note) {
 	const most = 5
 	for _, l := range a.latest.Limits {
-		if q.hides(l.Group) {
+		if q.hidesGroup(l.Group) {
 			continue
 		}
 		n := Note{Kind: "deliveries_limited", Text: l.Text, Group: l.Group}
@@ -179,7 +196,8 @@ func (a *analysis) limitNotes(q *query) (notes []Note) {
 		}
 		notes = append(notes, n)
 	}
-	return q.firstOf(notes, most, "pauses and limits")
+
+	return q.truncateNotes(notes, most, "pauses and limits")
 }
 
 // spoolNotes says that dead letters of the chosen group wait, unless a finding does.
@@ -191,9 +209,11 @@ func (a *analysis) spoolNotes(q *query) (notes []Note) {
 	if slices.ContainsFunc(a.latest.Findings, saysSo) {
 		return nil
 	}
+
 	for i := range a.latest.Topics {
 		if t := &a.latest.Topics[i]; t.Group == q.group && t.Spooled > 0 {
-			text := fmt.Sprintf("Dead letters of %s that are not known to have left the disk of a proxy: %s.", term.Visible(t.Topic), english.GroupDigits(t.Spooled))
+			text := fmt.Sprintf("Dead letters of %s that are not known to have left the disk of a proxy: %s.",
+				term.Visible(t.Topic), english.GroupDigits(t.Spooled))
 			notes = append(notes, Note{Kind: "letters_spooled", Text: text, Group: t.Group})
 		}
 	}
@@ -204,41 +224,47 @@ func (a *analysis) spoolNotes(q *query) (notes []Note) {
 func (a *analysis) ruleNotes(q *query) (notes []Note) {
 	for i := range a.latest.Topics {
 		t := &a.latest.Topics[i]
-		if q.hides(t.Group) {
+		if q.hidesGroup(t.Group) {
 			continue
 		}
 		for _, text := range t.RuleNotes() {
 			notes = append(notes, Note{Kind: "rule_acted", Text: text, Group: t.Group})
 		}
 	}
-	return q.firstOf(notes, maxFindingNotes, "actions of rules")
+	return q.truncateNotes(notes, maxFindingNotes, "actions of rules")
 }
 
-// firstOf replaces the notes beyond a number with one that counts them.
-func (q *query) firstOf(notes []Note, most int, what string) []Note {
-	if len(notes) <= most {
+// truncateNotes replaces the notes beyond a number with one that counts them.
+func (q *query) truncateNotes(notes []Note, limit int, what string) []Note {
+	if len(notes) <= limit {
 		return notes
 	}
-	// The page shows a limit without an end as active. So the summary note has an end only if all omitted notes have one.
-	earliest := slices.MinFunc(notes[most:], func(a, b Note) int { return cmp.Compare(a.Until, b.Until) })
-	return append(notes[:most], Note{Kind: earliest.Kind, Until: earliest.Until, Text: q.leftOut(what, len(notes)-most) + "."})
+	// The page shows a limit without an end as active. So the summary note has an end only if all omitted notes have
+	// one.
+	earliest := slices.MinFunc(notes[limit:], func(a, b Note) int { return cmp.Compare(a.Until, b.Until) })
+	return append(notes[:limit], Note{
+		Kind:  earliest.Kind,
+		Until: earliest.Until,
+		Text:  q.omittedNotesHint(what, len(notes)-limit) + ".",
+	})
 }
 
-// leftOut says where to find the notes that have no room.
-func (q *query) leftOut(what string, more int) string {
+// omittedNotesHint says where to find the notes that have no room.
+func (q *query) omittedNotesHint(what string, more int) string {
 	if q.group == "" {
 		return fmt.Sprintf("Choose a group to see its %s: %d more", what, more)
 	}
 	return fmt.Sprintf("ackproxy report has the other %s of this group: %d more", what, more)
 }
 
-// unread says why the model lacks events that the log has, or nothing.
-func (f *feed) unread(now time.Time, cfg *Config) string {
+// unreadEventsWarning says why the model lacks events that the log has, or nothing.
+func (f *feed) unreadEventsWarning(now time.Time, cfg *Config) string {
 	advice := "ackproxy report reads all events."
 	if cfg.Sink != "" {
 		advice = "If that lasts, divide the groups among several instances, with ackproxy live --group."
 	}
-	switch behind := f.behind(now); {
+
+	switch behind := f.secondsBehindLog(now); {
 	case cfg.Connected != nil && !cfg.Connected():
 		return "This page is not up to date with the audit topic."
 	case behind > 0:
@@ -262,27 +288,31 @@ func (a *analysis) findingNotes(q *query, target remedy.Target) []Note {
 			order = append(order, g.Findings...)
 		}
 	}
+
 	for i := range all {
 		if all[i].Kind == findings.LogIncomplete && !slices.Contains(order, i) { // it belongs to no group
 			order = append(order, i)
 		}
 	}
+
 	if q.group != "" {
 		order = slices.DeleteFunc(order, func(i int) bool { return !all[i].Concerns(q.group) })
 		hasEnded := func(i int) bool { return !all[i].Ongoing }
 		goesOn := func(i int) bool { return all[i].Ongoing }
 		order = slices.Concat(slices.DeleteFunc(slices.Clone(order), hasEnded), slices.DeleteFunc(order, goesOn))
 	}
+
 	order = lossesFirst(order, all)
 
 	var notes []Note
 	for _, i := range order {
-		if len(notes) < maxFindingNotes || all[i].Ongoing && len(notes) < maxOngoingNotes {
+		if len(notes) < maxFindingNotes || (all[i].Ongoing && len(notes) < maxOngoingNotes) {
 			notes = append(notes, findingNote(&all[i], target))
 		}
 	}
+
 	if more := len(order) - len(notes); more > 0 {
-		notes = append(notes, Note{Kind: "more_findings", Text: q.leftOut("findings", more)})
+		notes = append(notes, Note{Kind: "more_findings", Text: q.omittedNotesHint("findings", more)})
 	}
 	return notes
 }
@@ -302,16 +332,32 @@ func lossesFirst(order []int, all []findings.Finding) []int {
 
 func findingNote(f *findings.Finding, target remedy.Target) Note {
 	n := Note{
-		Kind: string(f.Kind), Text: f.Text, Basis: f.Basis, Evidence: f.Evidence, Advice: adviceWithRules(f),
-		Group: f.Group, Topic: f.Topic, Partition: f.Partition, Offset: f.Offset,
-		Proxy: f.Proxy, Client: f.ClientID, Records: f.Records, Example: f.Example,
-		Needs: remedy.Needs(f), Command: target.Fix(f), EndCommand: target.End(f), Lead: firstSentence(f.Text), Explanation: f.Advice,
+		Kind:        string(f.Kind),
+		Text:        f.Text,
+		Basis:       f.Basis,
+		Evidence:    f.Evidence,
+		Advice:      adviceWithRules(f),
+		Group:       f.Group,
+		Topic:       f.Topic,
+		Partition:   f.Partition,
+		Offset:      f.Offset,
+		Proxy:       f.Proxy,
+		Client:      f.ClientID,
+		Records:     f.Records,
+		Example:     f.Example,
+		Needs:       remedy.MissingPrerequisite(f),
+		Command:     target.FixCommand(f),
+		EndCommand:  target.EndCommand(f),
+		Lead:        firstSentence(f.Text),
+		Explanation: f.Advice,
 	}
+
 	for _, reason := range []ledger.Cause{event.ReasonRule, event.ReasonEasing} {
 		if _, deliberate := f.Causes[reason]; deliberate && f.Kind == findings.Limited {
 			n.Reason = string(reason)
 		}
 	}
+
 	if !f.Since.IsZero() {
 		n.Since = f.Since.UnixMilli()
 	}
@@ -322,8 +368,8 @@ func findingNote(f *findings.Finding, target remedy.Target) Note {
 	return n
 }
 
-// blocks reports whether the latest findings say that a window is blocked.
-func (a *analysis) blocks(w *window) bool {
+// isWindowBlocked reports whether the latest findings say that a window is blocked.
+func (a *analysis) isWindowBlocked(w *window) bool {
 	for i := range a.latest.Findings {
 		f := &a.latest.Findings[i]
 		isBlocking := f.Kind == findings.Blocked && f.Ongoing

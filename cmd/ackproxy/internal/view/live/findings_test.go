@@ -21,7 +21,7 @@ func attention(t *testing.T, f *feed, cfg Config, now time.Time) []Note {
 	t.Helper()
 	cfg.About = func() About { return About{} }
 	v := &viewer{feed: f, sent: map[string]json.RawMessage{}, query: query{size: 1}}
-	if _, err := v.next(now, &cfg); err != nil {
+	if _, err := v.nextUpdate(now, &cfg); err != nil {
 		t.Fatal(err)
 	}
 	var notes []Note
@@ -48,17 +48,21 @@ func TestBlockedPartition(t *testing.T) {
 	lines := logtest.Long["renewals"](1200)
 	withLag := func(lag int64) Config {
 		w := feedOf(t, lines...).model.windows.Values()[0]
-		told := &sharelag.Group{Partitions: []sharelag.Partition{{Topic: w.topic, TopicID: w.topicID, Partition: w.partition, Lag: &lag}}}
+		told := &sharelag.Group{
+			Partitions: []sharelag.Partition{{Topic: w.topic, TopicID: w.topicID, Partition: w.partition, Lag: &lag}},
+		}
 		return Config{Brokers: func() *sharelag.Snapshot {
 			return &sharelag.Snapshot{Groups: map[string]*sharelag.Group{w.group: told}}
 		}}
 	}
+
 	f := feedOf(t, lines...)
 	notes := attention(t, f, withLag(501), after(1201))
 	if len(notes) != 1 || !f.model.windowView(f.model.windows.Values()[0], after(1201)).Blocked {
 		t.Fatalf("notes: got %+v, want one note and a blocked window", notes)
 	}
-	if n := notes[0]; n.Kind != "blocked" || n.Records != 500 || n.Since != logtest.Start.UnixMilli() || n.Example.Offset != 0 || n.Text == "" {
+	if n := notes[0]; n.Kind != "blocked" || n.Records != 500 || n.Since != logtest.Start.UnixMilli() ||
+		n.Example.Offset != 0 || n.Text == "" {
 		t.Errorf("note: got %+v, want 500 records blocked by offset 0 since the start", n)
 	}
 	if notes := attention(t, feedOf(t, lines...), withLag(1), after(1201)); len(notes) > 0 {
@@ -67,7 +71,8 @@ func TestBlockedPartition(t *testing.T) {
 
 	// The page, and not the proxy, has lost its connection.
 	cutOff := Config{Connected: func() bool { return false }}
-	if kinds := kindsOf(attention(t, feedOf(t, lines...), cutOff, after(1300))); !slices.Contains(kinds, "blocked") || slices.Contains(kinds, "log_incomplete") {
+	if kinds := kindsOf(attention(t, feedOf(t, lines...), cutOff, after(1300))); !slices.Contains(kinds, "blocked") ||
+		slices.Contains(kinds, "log_incomplete") {
 		t.Errorf("without new lines: %q", kinds)
 	}
 }
@@ -79,11 +84,13 @@ func TestGapsAreFindings(t *testing.T) {
 	gap := `"kind":"gap","lost":{"share.ack":7},"from":` + p.Stamp(2) + `,"to":` + p.Stamp(3)
 	p.Control(3, gap)
 	p.Control(3, gap+`,"sink":"file:audit.jsonl"`)
-	silent := Config{Lacks: func() []coverage.Gap {
+
+	silent := Config{ExternalGaps: func() []coverage.Gap {
 		return []coverage.Gap{{Stream: "b/1", Proxy: "b", From: after(2), To: after(12)}}
 	}}
 	f := feedOf(t, p.Written()...)
-	if got, want := kindsOf(attention(t, f, silent, after(20))), []string{"log_incomplete", "log_incomplete", "audit_gap"}; !slices.Equal(got, want) {
+	if got, want := kindsOf(attention(t, f, silent, after(20))),
+		[]string{"log_incomplete", "log_incomplete", "audit_gap"}; !slices.Equal(got, want) {
 		t.Errorf("%q, want %q", got, want)
 	}
 	if got := attention(t, f, silent, after(20).Add(FindingsWindow)); len(got) > 0 {
@@ -98,7 +105,7 @@ func TestMissedLinesAreNoFinding(t *testing.T) {
 		p.Deliver(float64(i), i, i, 1).Ack(float64(i)+0.5, "accept", logtest.Accepted)
 	}
 	f := feedOf(t, p.Written()[0])
-	f.read(source.Batch{Missed: 3, CaughtUp: true}, nil, true)
+	f.applyBatch(source.Batch{Missed: 3, CaughtUp: true}, nil, true)
 	feedLines(t, f.model, p.Written()[4:]...)
 	if notes := attention(t, f, Config{}, after(60)); len(notes) > 0 {
 		t.Errorf("notes after missed events: got %+v, want none", notes)
@@ -112,13 +119,16 @@ func TestChosenGroupIsAloneInEveryPanel(t *testing.T) {
 		m.Group = group
 		m.Deliver(0, 0, 9, 1).Ack(1, "reject")
 	}
+
 	f := feedOf(t, l.Lines()...)
 	v := &viewer{feed: f, sent: map[string]json.RawMessage{}, query: query{size: 5, group: "billing"}}
-	if _, err := v.next(after(2), &Config{About: func() About { return About{} }}); err != nil {
+	if _, err := v.nextUpdate(after(2), &Config{About: func() About { return About{} }}); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, panel := range []string{"windows", "groups", "checks", "attention", "rates", "series"} {
-		if text := string(v.sent[panel]); !strings.Contains(text, `"group":"billing"`) || strings.Contains(text, `"group":"billing-eu"`) {
+		if text := string(v.sent[panel]); !strings.Contains(text, `"group":"billing"`) ||
+			strings.Contains(text, `"group":"billing-eu"`) {
 			t.Errorf("panel %s: got %s, want only the group billing", panel, text)
 		}
 	}
@@ -126,8 +136,10 @@ func TestChosenGroupIsAloneInEveryPanel(t *testing.T) {
 
 func TestInjectedFaultsAreTheFirstNote(t *testing.T) {
 	var l logtest.Log
-	l.Member("pod-a").Deliver(0, 0, 9, 1).Ack(1, "reject", logtest.Accepted, `"policy":[{"name":"chaos","action":"pass","reason":"rule slow"}]`)
-	if notes := attention(t, feedOf(t, l.Lines()...), Config{}, after(2)); len(notes) != 2 || !strings.Contains(notes[0].Text, "chaos rule slow") {
+	l.Member("pod-a").Deliver(0, 0, 9, 1).
+		Ack(1, "reject", logtest.Accepted, `"policy":[{"name":"chaos","action":"pass","reason":"rule slow"}]`)
+	if notes := attention(t, feedOf(t, l.Lines()...), Config{}, after(2)); len(notes) != 2 ||
+		!strings.Contains(notes[0].Text, "chaos rule slow") {
 		t.Errorf("notes: got %+v, want two, the first about the chaos rule slow", notes)
 	}
 }
@@ -138,10 +150,12 @@ func TestGapShowsOnlyInTheGroupsOfItsProxy(t *testing.T) {
 		m := l.Member("pod-a")
 		m.In(group).Deliver(1, 0, 0, 1).Ack(2, "accept")
 	}
+
 	l.Member("pod-a").Crash(3)
 	l.Member("pod-b").Deliver(1, 0, 0, 1).Ack(2, "accept")
 	f := feedOf(t, l.Lines()...)
-	f.report(after(5), &Config{})
+	f.cachedReport(after(5), &Config{})
+
 	for group, want := range map[string]int{"mail": 1, "billing": 0} {
 		if got := f.model.analysis.findingNotes(&query{group: group}, remedy.Target{}); len(got) != want {
 			t.Errorf("%s has the notes %+v, want %d", group, got, want)
@@ -165,13 +179,15 @@ func TestNewLettersAreThoseSinceTheStatedTime(t *testing.T) {
 		d := l.Member("pod-a").Deliver(float64(at), int64(at/every), int64(at/every), 1)
 		d.Ack(float64(at)+1, "reject", logtest.Accepted, d.Letters())
 	}
-	summary := summaryOf(feedOf(t, l.Lines()...).report(after(last+33), &Config{}), "billing", false)
+
+	summary := buildGroupSummary(feedOf(t, l.Lines()...).cachedReport(after(last+33), &Config{}), "billing", false)
 	var want int64
 	for at := 0; at <= last; at += every {
 		if after(float64(at)+1).UnixMilli() >= summary.Since {
 			want++
 		}
 	}
+
 	if *summary.DeadLetters != want {
 		t.Errorf("the page says %d letters since %d, want %d", *summary.DeadLetters, summary.Since, want)
 	}
@@ -192,9 +208,10 @@ func TestPageSaysThatItBeginsLate(t *testing.T) {
 		}
 		e.Stream.Seq = c.firstNumber
 		f := feedOf(t)
-		f.read(source.Batch{CaughtUp: true}, []*story.Event{e}, false)
-		if got := f.model.analysis.beginsLate(&findings.Report{From: after(0)}, after(c.at)); got != c.want {
-			t.Errorf("%v s after a first line with the number %d: it begins late: %v, want %v", c.at, c.firstNumber, got, c.want)
+		f.applyBatch(source.Batch{CaughtUp: true}, []*story.Event{e}, false)
+		if got := f.model.analysis.missesWindowStart(&findings.Report{From: after(0)}, after(c.at)); got != c.want {
+			t.Errorf("%v s after a first line with the number %d: it begins late: %v, want %v",
+				c.at, c.firstNumber, got, c.want)
 		}
 	}
 }

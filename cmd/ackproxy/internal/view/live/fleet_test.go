@@ -24,7 +24,7 @@ func TestNoAnswerIsOKWithUnreadLines(t *testing.T) {
 	} {
 		f, cfg := feedOf(t, l.Lines()...), &Config{}
 		change(f, cfg)
-		checks := f.report(now, cfg).Checks
+		checks := f.cachedReport(now, cfg).Checks
 		for _, question := range []findings.Question{findings.Accounted, findings.Succeeds} {
 			if (checks[question] == findings.OK) != (name == "up to date") {
 				t.Errorf("%s: got checks %v, want ok only when up to date", name, checks)
@@ -41,13 +41,15 @@ func addShortLived(f *feed, first, end, partitions int) {
 		m := log.Member(fmt.Sprint("pod-", i))
 		m.Group = fmt.Sprint("group-", i)
 		m.Topic = fmt.Sprint("topic-", i)
+
 		for m.Partition = range partitions {
 			m.Deliver(float64(i), 0, 0, 1).Ack(float64(i)+0.5, "accept")
 		}
-		f.read(source.Batch{CaughtUp: true}, l.parse([]byte(log.String())), false)
+
+		f.applyBatch(source.Batch{CaughtUp: true}, l.parseEvents([]byte(log.String())), false)
 		if (i+1)%250 == 0 {
-			f.model.analysis.took = 0
-			f.report(logtest.Time(float64(i+1)), &l.cfg)
+			f.model.analysis.computeTime = 0
+			f.cachedReport(logtest.Time(float64(i+1)), &l.cfg)
 		}
 	}
 }
@@ -56,7 +58,8 @@ func TestShortLivedGroupsAreForgotten(t *testing.T) {
 	t.Parallel()
 	f := feedOf(t)
 	addShortLived(f, 0, testenv.Rounds(2500, 1200), 1)
-	if m := f.model; m.windows.Len() != keptAnyway || m.members.Len() != keptAnyway || m.facts.Len() > 2*keptAnyway {
+	if m := f.model; m.windows.Len() != idleEvictionThreshold || m.members.Len() != idleEvictionThreshold ||
+		m.facts.Len() > 2*idleEvictionThreshold {
 		t.Errorf("%d windows, %d members, %d groups", m.windows.Len(), m.members.Len(), m.facts.Len())
 	}
 }

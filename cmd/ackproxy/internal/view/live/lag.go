@@ -26,39 +26,42 @@ const (
 
 // Lag has the brokers' latest snapshot. It keeps no older lag, because a stale one would mislead an autoscaler.
 type Lag struct {
-	latest atomic.Pointer[sharelag.Snapshot] // never changed
-	recent []*sharelag.Snapshot              // without their Earlier, oldest first
-	asks   atomic.Bool                       // a snapshot will come
+	latest    atomic.Pointer[sharelag.Snapshot] // never changed
+	recent    []*sharelag.Snapshot              // without their Earlier, oldest first
+	isPolling atomic.Bool                       // a snapshot will come
 }
 
 // Latest returns the snapshot, or nil. It is safe for concurrent use.
 func (l *Lag) Latest() *sharelag.Snapshot { return l.latest.Load() }
 
-// Ask returns a new snapshot, with the history that the timeline needs.
-func (l *Lag) Ask(ctx context.Context, brokers *kgo.Client, groups []string) *sharelag.Snapshot {
-	survey := sharelag.TakeSnapshot(ctx, brokers, groups...)
-	survey.AddHistory(ctx, brokers, timeline.WindowBoundaries(survey.At, FindingsWindow), cmp.Or(l.Latest(), survey).History)
-	return survey
+// QueryBrokers returns a new snapshot, with the history that the timeline needs.
+func (l *Lag) QueryBrokers(ctx context.Context, brokers *kgo.Client, groups []string) *sharelag.Snapshot {
+	snapshot := sharelag.TakeSnapshot(ctx, brokers, groups...)
+	snapshot.AddHistory(ctx, brokers, timeline.WindowBoundaries(snapshot.At, FindingsWindow),
+		cmp.Or(l.Latest(), snapshot).History)
+	return snapshot
 }
 
-// Keep makes a snapshot the latest.
-func (l *Lag) Keep(survey *sharelag.Snapshot) { l.KeepWithOlder(survey, nil) }
+// Store makes a snapshot the latest.
+func (l *Lag) Store(snapshot *sharelag.Snapshot) { l.StoreWithOlder(snapshot, nil) }
 
 // StoreWithOlder is like Store, and adds the groups that are queried less often.
-func (l *Lag) KeepWithOlder(survey *sharelag.Snapshot, older map[string]*sharelag.Snapshot) {
-	for len(l.recent) > 1 && survey.At.Sub(l.recent[1].At) >= rateInterval {
+func (l *Lag) StoreWithOlder(snapshot *sharelag.Snapshot, older map[string]*sharelag.Snapshot) {
+	for len(l.recent) > 1 && snapshot.At.Sub(l.recent[1].At) >= rateInterval {
 		l.recent = slices.Delete(l.recent, 0, 1)
 	}
-	latest := *survey
+	latest := *snapshot
 	if len(l.recent) > 0 {
 		latest.CompareWithEarlier(l.recent[0])
 	}
-	l.recent = append(l.recent, survey)
+	l.recent = append(l.recent, snapshot)
 	l.latest.Store(latest.WithOlder(older))
 }
 
-// LagPause returns how long to wait after a snapshot. A cluster that needs long for it is asked less often.
-func LagPause(took time.Duration) time.Duration { return min(max(lagInterval, 3*took), maxLagInterval) }
+// LagPollInterval returns how long to wait after a snapshot. A cluster that needs long for it is asked less often.
+func LagPollInterval(took time.Duration) time.Duration {
+	return min(max(lagInterval, 3*took), maxLagInterval)
+}
 
 // Access lets the page of one proxy ask the brokers.
 type Access struct {
@@ -76,12 +79,14 @@ func (l *Live) watchLag(ctx context.Context, lag *Lag) {
 	if options == nil {
 		return
 	}
+
 	brokers, err := kgo.NewClient(options...)
 	if err != nil { // the part of the proxy that has these settings reports that
 		return
 	}
 	defer brokers.Close()
-	lag.asks.Store(true)
+
+	lag.isPolling.Store(true)
 	backOff := lagInterval
 	for pause := time.Duration(0); contexts.Sleep(ctx, pause) == nil; {
 		pause = time.Second
@@ -92,31 +97,41 @@ func (l *Live) watchLag(ctx context.Context, lag *Lag) {
 		if l.viewerCount() == 0 || len(groups) == 0 {
 			continue
 		}
+
 		began := time.Now()
-		survey := lag.Ask(ctx, brokers, groups[:min(len(groups), MaxLagGroups)])
+		snapshot := lag.QueryBrokers(ctx, brokers, groups[:min(len(groups), MaxLagGroups)])
 		if l.cfg.Access.OmitAddresses {
-			omitAddresses(survey)
+			omitAddresses(snapshot)
 		}
-		lag.Keep(survey)
-		if survey.Err == nil {
+
+		lag.Store(snapshot)
+		if snapshot.Err == nil {
 			backOff = lagInterval
 		} else { // its credentials may allow only writing, and the brokers log each refusal
 			backOff = min(2*backOff, maxLagInterval)
 		}
-		pause = max(backOff, LagPause(time.Since(began)))
+		pause = max(backOff, LagPollInterval(time.Since(began)))
 	}
 }
 
-// lagNotes says why the page of one proxy lacks some lag.
-func (m *model) lagNotes(cfg *Config) []Note {
+// lagErrorNotes says why the page of one proxy lacks some lag.
+func (m *model) lagErrorNotes(cfg *Config) []Note {
 	if cfg.Access == nil {
 		return nil
 	}
-	survey := m.brokers()
-	if survey == nil || survey.Err == nil {
+
+	snapshot := m.brokers()
+	if snapshot == nil || snapshot.Err == nil {
 		return nil
 	}
-	return []Note{{Kind: "lag_unreadable", Text: "With this proxy's own credentials, the brokers returned incomplete information: " + survey.Err.Error()}}
+
+	return []Note{
+		{
+			Kind: "lag_unreadable",
+			Text: "With this proxy's own credentials, the brokers returned incomplete information: " +
+				snapshot.Err.Error(),
+		},
+	}
 }
 
 func omitAddresses(s *sharelag.Snapshot) {

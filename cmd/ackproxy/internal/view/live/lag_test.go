@@ -25,21 +25,30 @@ func TestBrokersAreAskedOnlyForAViewer(t *testing.T) {
 		asked = append(asked, r.(*kmsg.ShareGroupDescribeRequest).GroupIDs...)
 		return nil, nil, false
 	})
+
 	questions := func() []string {
 		mu.Lock()
 		defer mu.Unlock()
 		return slices.Clone(asked)
 	}
+
 	member, err := kgo.NewClient(kgo.SeedBrokers(cluster.ListenAddrs()...))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer member.Close()
-	if _, err := member.Request(t.Context(), &kmsg.ShareGroupHeartbeatRequest{GroupID: "billing", MemberID: "m", SubscribedTopicNames: []string{"orders"}}); err != nil {
+
+	if _, err := member.Request(t.Context(), &kmsg.ShareGroupHeartbeatRequest{
+		GroupID:              "billing",
+		MemberID:             "m",
+		SubscribedTopicNames: []string{"orders"},
+	}); err != nil {
 		t.Fatal(err)
 	}
+
 	a := auditor(t)
 	defer a.Close(t.Context())
+
 	l := New(Config{
 		Open: func(ctx context.Context) source.Source { return source.Follow(ctx, a.Follow()) },
 		Access: &Access{
@@ -52,14 +61,16 @@ func TestBrokersAreAskedOnlyForAViewer(t *testing.T) {
 
 	withoutViewer, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 	defer cancel()
+
 	l.watchLag(withoutViewer, new(Lag))
 	if got := questions(); got != nil {
 		t.Errorf("without a viewer, the brokers were asked about %q, want no question", got)
 	}
 
-	answer := l.enter().model.brokers
-	defer l.expire()
-	defer l.leave()
+	answer := l.addViewer().model.brokers
+	defer l.stopUnwatchedFeed()
+	defer l.removeViewer()
+
 	testkit.Eventually(t, "an answer", func() bool { return answer() != nil })
 	if members := answer().Groups["billing"].Members; len(members) != 1 || members[0].Host != "" {
 		t.Errorf("the page has the members %+v, want one without its host", members)
@@ -71,7 +82,10 @@ func TestBrokersAreAskedOnlyForAViewer(t *testing.T) {
 
 func TestFirstSentence(t *testing.T) {
 	for text, want := range map[string]string{
-		"One. Two.": "One.", "It takes 1.5 s.": "It takes 1.5 s.", `In "a. \"b. c", work fails. Two.`: `In "a. \"b. c", work fails.`, `A lone ". Two.`: `A lone ".`,
+		"One. Two.":                        "One.",
+		"It takes 1.5 s.":                  "It takes 1.5 s.",
+		`In "a. \"b. c", work fails. Two.`: `In "a. \"b. c", work fails.`,
+		`A lone ". Two.`:                   `A lone ".`,
 	} {
 		if got := firstSentence(text); got != want {
 			t.Errorf("%s: got %s, want %s", text, got, want)

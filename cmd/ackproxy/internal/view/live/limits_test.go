@@ -11,13 +11,16 @@ import (
 
 func TestPageBeginsWithAPauseAndNamesRules(t *testing.T) {
 	p := logtest.Sidecar("a")
-	p.Deliver(1, 0, 0, 1).Ack(2, "reject", logtest.Accepted, `"policy":[{"name":"rules","action":"pass","reason":"rule retry delays the request"}]`)
+	p.Deliver(1, 0, 0, 1).Ack(2, "reject", logtest.Accepted,
+		`"policy":[{"name":"rules","action":"pass","reason":"rule retry delays the request"}]`)
 	p.Limited(3, 100, event.ReasonPolicyDown, logtest.PauseForDLQ)
+
 	notes := attention(t, feedOf(t, p.Lines()...), Config{}, after(100))
 	if want := []string{"deliveries_limited", "lost", "limited", "rule_acted"}; !slices.Equal(kindsOf(notes), want) {
 		t.Fatalf("got %+v, want %q", notes, want)
 	}
-	if !strings.HasPrefix(notes[0].Text, "Policy dlq is down") || !strings.HasPrefix(notes[3].Text, "Rule retry delayed") {
+	if !strings.HasPrefix(notes[0].Text, "Policy dlq is down") ||
+		!strings.HasPrefix(notes[3].Text, "Rule retry delayed") {
 		t.Errorf("want the policy first and the rule last, got %+v", notes)
 	}
 }

@@ -22,7 +22,9 @@ import (
 
 func auditor(t *testing.T) *audit.Auditor {
 	t.Helper()
-	a, err := audit.New(audit.Config{Acquisitions: true, TopicName: func(codec.UUID) (string, bool) { return "orders", true }})
+	a, err := audit.New(audit.Config{Acquisitions: true, TopicName: func(codec.UUID) (string, bool) {
+		return "orders", true
+	}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -34,13 +36,15 @@ func delivered(first, last int64) *policy.Delivery {
 	now := time.Now()
 	client := policy.Client{Conn: &policy.Conn{ID: "c-1"}, ClientID: "billing-1"}
 	return &policy.Delivery{Client: &client, Group: "billing", Member: "m", TopicID: codec.UUID{1}, Partition: 3,
-		Acquired: []policy.Acquisition{{First: first, Last: last, DeliveryCount: 1, Acquired: now, LockUntil: now.Add(30 * time.Second)}}}
+		Acquired: []policy.Acquisition{
+			{First: first, Last: last, DeliveryCount: 1, Acquired: now, LockUntil: now.Add(30 * time.Second)},
+		}}
 }
 
 func watched(l *Live) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.now != nil
+	return l.activeFeed != nil
 }
 
 // TestNoViewers checks that the log is read only while somebody watches, and a little longer.
@@ -48,24 +52,33 @@ func TestNoViewers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := auditor(t)
 		defer a.Close(t.Context())
+
 		followers := 0
-		l := New(Config{Open: func(ctx context.Context) source.Source { followers++; return source.Follow(ctx, a.Follow()) }})
+		l := New(Config{Open: func(ctx context.Context) source.Source {
+			followers++
+			return source.Follow(ctx, a.Follow())
+		}})
+
 		synctest.Wait()
 		if followers != 0 {
 			t.Error("the log was opened before the first viewer came")
 		}
-		first := l.enter()
-		l.leave()
-		time.Sleep(linger / 2)
-		if again := l.enter(); again != first {
+
+		first := l.addViewer()
+		l.removeViewer()
+		time.Sleep(feedLinger / 2)
+
+		if again := l.addViewer(); again != first {
 			t.Error("a viewer that returned soon got a new feed, want the same one")
 		}
-		time.Sleep(2 * linger)
-		l.leave()
+
+		time.Sleep(2 * feedLinger)
+		l.removeViewer()
 		if !watched(l) {
 			t.Error("there is no model while somebody looks")
 		}
-		time.Sleep(linger + 2*time.Second)
+
+		time.Sleep(feedLinger + 2*time.Second)
 		synctest.Wait()
 		if watched(l) {
 			t.Error("the model is there when nobody looks")
@@ -79,11 +92,13 @@ func TestStream(t *testing.T) {
 	l := New(Config{Open: opener(a), About: func() About { return About{Cluster: "here", Bootstrap: "localhost:1"} }})
 	server := httptest.NewServer(l)
 	defer server.Close()
+
 	answer, err := http.Get(server.URL + "?open=billing/orders/3&size=5")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer answer.Body.Close()
+
 	events := bufio.NewScanner(answer.Body)
 	events.Buffer(nil, 1<<20)
 	next := func() (parts map[string]json.RawMessage) {
@@ -97,18 +112,21 @@ func TestStream(t *testing.T) {
 		}
 		return nil
 	}
+
 	first := next()
 	for _, name := range []string{"time", "proxy", "windows", "attention", "groups", "rates"} {
 		if first[name] == nil {
 			t.Errorf("the first event has no %s", name)
 		}
 	}
+
 	a.Delivered(delivered(7, 9))
 	var open struct {
 		Start, End int64
 		Members    map[string]string
 		Runs       [][]any
 	}
+
 	for open.Runs == nil {
 		parts := next()
 		if parts == nil {
@@ -117,18 +135,21 @@ func TestStream(t *testing.T) {
 		if parts["proxy"] != nil {
 			t.Error("what has not changed is sent again")
 		}
+
 		if parts["open"] != nil {
 			if err := json.Unmarshal(parts["open"], &open); err != nil {
 				t.Fatal(err)
 			}
 		}
 	}
+
 	if fmt.Sprint(open.Start, open.End, open.Members, open.Runs[0][:5]) != "7 9 map[0:billing-1] [7 9 acquired 1 0]" {
 		t.Errorf("open window: got %+v, want offsets 7 to 9 acquired by billing-1", open)
 	}
 	if err := a.Close(t.Context()); err != nil {
 		t.Error(err)
 	}
+
 	for next() != nil { // otherwise this would never end
 	}
 }
@@ -145,8 +166,9 @@ func TestUnprovenClaims(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if m.add(e); m.windows.Len()+m.members.Len()+len(m.rates.errors)+len(m.notes) > 0 {
-			t.Errorf("%d: %d windows, %d members, errors %v, notes %v", i, m.windows.Len(), m.members.Len(), m.rates.errors, m.notes)
+		if m.addEvent(e); m.windows.Len()+m.members.Len()+len(m.rates.errors)+len(m.notes) > 0 {
+			t.Errorf("%d: %d windows, %d members, errors %v, notes %v",
+				i, m.windows.Len(), m.members.Len(), m.rates.errors, m.notes)
 		}
 	}
 }
@@ -158,16 +180,18 @@ func TestImpossibleOffsets(t *testing.T) {
 	for _, line := range []string{
 		b.event("share.acquire", "m", `"lease":{"ranges":[{"first":5,"last":9,"count":1}],"lock_timeout_ms":30000}`),
 		b.ack("m", 0, 1<<60, "accept", "", `{"state":"accepted"}`),
-		b.event("share.acquire", "m", `"lease":{"ranges":[{"first":9,"last":5,"count":1},{"first":"9007199254740993","last":"9007199254740999","count":1}]}`),
+		b.event("share.acquire", "m",
+			`"lease":{"ranges":[{"first":9,"last":5,"count":1},{"first":"9007199254740993","last":"9007199254740999","count":1}]}`),
 	} {
 		e, err := story.Parse([]byte(line))
 		if err != nil {
 			t.Fatal(err)
 		}
-		m.add(e)
+		m.addEvent(e)
 	}
+
 	w := m.windows.Values()[0]
-	if first, last := w.bounds(m.scope(w)); first != 5 || last != 9 || m.size != 1 {
+	if first, last := w.unsettledBounds(m.storyScope(w)); first != 5 || last != 9 || m.size != 1 {
 		t.Errorf("window: got offsets %d to %d and size %d, want 5 to 9 and 1", first, last, m.size)
 	}
 }
@@ -177,20 +201,25 @@ func TestWindowIsBounded(t *testing.T) {
 	b := broker{now: time.Now()}
 	m := newModel()
 	got := func(first int) {
-		e, err := story.Parse([]byte(b.event("share.acquire", "m", fmt.Sprintf(`"lease":{"ranges":[{"first":%d,"last":%d,"count":1}],"lock_timeout_ms":30000}`, first, first+1))))
+		e, err := story.Parse([]byte(b.event("share.acquire", "m",
+			fmt.Sprintf(`"lease":{"ranges":[{"first":%d,"last":%d,"count":1}],"lock_timeout_ms":30000}`,
+				first, first+1))))
 		if err != nil {
 			t.Fatal(err)
 		}
-		m.add(e)
+		m.addEvent(e)
 	}
-	for first := 0; first < 10*most; first += 100 {
+
+	for first := 0; first < 10*maxWindowRecords; first += 100 {
 		got(first)
 	}
+
 	w := m.windows.Values()[0]
-	if first, last := w.bounds(m.scope(w)); last-first > most || m.size != len(w.runs) || len(w.runs) > most/100+1 {
-		t.Errorf("%d to %d in %d runs, %d counted", first, last, len(w.runs), m.size)
+	if first, last := w.unsettledBounds(m.storyScope(w)); last-first > maxWindowRecords || m.size != len(w.ranges) ||
+		len(w.ranges) > maxWindowRecords/100+1 {
+		t.Errorf("%d to %d in %d runs, %d counted", first, last, len(w.ranges), m.size)
 	}
-	if !slices.IsSortedFunc(w.runs, func(a, b run) int { return int(a.first - b.first) }) {
+	if !slices.IsSortedFunc(w.ranges, func(a, b deliveryRange) int { return int(a.first - b.first) }) {
 		t.Error("runs are not ascending")
 	}
 }
@@ -204,9 +233,12 @@ func TestRuns(t *testing.T) {
 	feedLines(t, m, got(`{"first":9,"last":9,"count":1}`), b.gap())
 	b.now = b.now.Add(time.Microsecond)
 	feedLines(t, m, got(`{"first":1,"last":2,"count":1},{"first":6,"last":7,"count":1}`),
-		got(`{"first":3,"last":3,"count":1},{"first":4,"last":4,"count":2},{"first":8,"last":8,"count":1}`), b.ack("m", 1, 4, "accept", "", `{"state":"accepted"}`))
+		got(`{"first":3,"last":3,"count":1},{"first":4,"last":4,"count":2},{"first":8,"last":8,"count":1}`),
+		b.ack("m", 1, 4, "accept", "", `{"state":"accepted"}`))
+
 	text, err := json.Marshal(m.windowView(m.windows.Values()[0], b.now).Runs)
-	if want := `[[1,3,"accepted",1],[4,4,"accepted",2],[5,5,"unknown",0],[6,7,"acquired",1,0,9000],[8,8,"acquired",1,0,9000],[9,9,"unknown",1]]`; err != nil || string(text) != want {
+	if want := `[[1,3,"accepted",1],[4,4,"accepted",2],[5,5,"unknown",0],[6,7,"acquired",1,0,9000],[8,8,"acquired",1,0,9000],[9,9,"unknown",1]]`; err != nil ||
+		string(text) != want {
 		t.Errorf("%v, %s, want %s", err, text, want)
 	}
 }
@@ -220,10 +252,11 @@ func TestRatesOfGroup(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		m.add(e)
+		m.addEvent(e)
 	}
+
 	for filter, want := range map[string]float64{"": 4, "orders": 4, "h": 2} {
-		if got := m.ratesView(filter, b.now.Add(step)).Series["accept"]; len(got) != 1 || got[0] != want {
+		if got := m.ratesView(filter, b.now.Add(rateStep)).Series["accept"]; len(got) != 1 || got[0] != want {
 			t.Errorf("%q: %v, want %v", filter, got, want)
 		}
 	}
@@ -240,6 +273,6 @@ func feedLines(t *testing.T, m *model, lines ...string) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		m.add(e)
+		m.addEvent(e)
 	}
 }

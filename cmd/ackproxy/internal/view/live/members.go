@@ -28,18 +28,20 @@ type memberRates struct {
 	first time.Time // of the first count
 	steps [memberSteps + 1]struct {
 		number int64 // since 1970
-		counts [counted]int32
+		counts [numCounters]int32
 	}
 }
 
-func (r *memberRates) add(at time.Time, what int, records int64) {
+func (r *memberRates) addRecords(at time.Time, counter int, records int64) {
 	if r.first.IsZero() {
 		r.first = at
 	}
+
 	number := at.UnixNano() / int64(memberStep)
 	if number < 0 {
 		return
 	}
+
 	step := &r.steps[number%int64(len(r.steps))]
 	if number < step.number {
 		return
@@ -48,7 +50,7 @@ func (r *memberRates) add(at time.Time, what int, records int64) {
 		step.number = number
 		clear(step.counts[:])
 	}
-	step.counts[what] += int32(records)
+	step.counts[counter] += int32(records)
 }
 
 // perSecond returns the rates that are not 0, by name.
@@ -57,19 +59,20 @@ func (r *memberRates) perSecond(now time.Time) map[string]float64 {
 	period := now.Sub(time.Unix(0, oldest*int64(memberStep)))
 	period = max(memberStep, min(period, now.Sub(r.first)))
 
-	var sums [counted]int64
+	var sums [numCounters]int64
 	for _, step := range r.steps {
 		if step.number < oldest {
 			continue
 		}
-		for what, records := range step.counts {
-			sums[what] += int64(records)
+		for counter, records := range step.counts {
+			sums[counter] += int64(records)
 		}
 	}
+
 	rates := map[string]float64{}
-	for what, records := range sums {
+	for counter, records := range sums {
 		if records > 0 {
-			rates[countedNames[what]] = math.Round(float64(records)/period.Seconds()*1000) / 1000
+			rates[counterNames[counter]] = math.Round(float64(records)/period.Seconds()*1000) / 1000
 		}
 	}
 	return rates
@@ -104,69 +107,79 @@ type memberView struct {
 }
 
 // isPresent reports whether a member still belongs on the page.
-func (m *model) isPresent(by *member, now time.Time) bool {
-	heard := by.heard.Std()
-	if m.ended.Contains(by.stream) || m.proxyGone != nil && m.proxyGone(by.stream, heard) {
+func (m *model) isPresent(actor *member, now time.Time) bool {
+	heard := actor.lastEventAt.Std()
+	if m.endedStreams.Contains(actor.stream) || (m.proxyGone != nil && m.proxyGone(actor.stream, heard)) {
 		return false
 	}
-	hasLeft := by.left > 0 && by.left >= by.received
-	return by.held > 0 || !hasLeft && now.Sub(heard) < remembered
+	hasLeft := actor.leftAt > 0 && actor.leftAt >= actor.receivedAt
+	return actor.held > 0 || (!hasLeft && now.Sub(heard) < recentPeriod)
 }
 
 // groupViews returns all groups with all their members. The group with the oldest record is first.
 func (m *model) groupViews(members []*member, now time.Time) []groupView {
 	byName := map[string]groupView{}
-	for _, by := range members {
-		group := byName[by.group]
-		group.Group = by.group
+	for _, actor := range members {
+		group := byName[actor.group]
+		group.Group = actor.group
 		group.Members++
-		group.Held += by.held
-		group.List = append(group.List, m.memberView(by, now))
-		byName[by.group] = group
+		group.Held += actor.held
+		group.List = append(group.List, m.memberView(actor, now))
+		byName[actor.group] = group
 	}
+
 	for _, group := range byName {
 		slices.SortFunc(group.List, func(a, b memberView) int {
 			return cmp.Or(cmp.Compare(b.Oldest, a.Oldest), cmp.Compare(a.Idle, b.Idle), cmp.Compare(a.N, b.N))
 		})
 	}
+
 	return slices.SortedFunc(maps.Values(byName), func(a, b groupView) int {
 		return cmp.Or(cmp.Compare(b.List[0].Oldest, a.List[0].Oldest), strings.Compare(a.Group, b.Group))
 	})
 }
 
-func (m *model) memberView(by *member, now time.Time) memberView {
+func (m *model) memberView(actor *member, now time.Time) memberView {
 	v := memberView{
-		N: by.n, ID: by.id, Client: by.client, Proxy: m.named(by.proxy), Held: by.held,
-		Late:  lateLock(by.first, by.lock, now),
-		Idle:  max(0, now.UnixMilli()-by.heard.UnixMilli()),
-		Rates: by.rates.perSecond(now),
+		N:      actor.number,
+		ID:     actor.id,
+		Client: actor.client,
+		Proxy:  m.proxyNameIfSeveral(actor.proxy),
+		Held:   actor.held,
+		Late:   isLockNearExpiry(actor.firstLockExpiry, actor.lockMs, now),
+		Idle:   max(0, now.UnixMilli()-actor.lastEventAt.UnixMilli()),
+		Rates:  actor.rates.perSecond(now),
 	}
-	if by.since > 0 {
-		v.Oldest = max(0, now.UnixMilli()-by.since.UnixMilli())
+
+	if actor.since > 0 {
+		v.Oldest = max(0, now.UnixMilli()-actor.since.UnixMilli())
 	}
 	return v
 }
 
-// groupsFor returns the groups and members that a viewer sees. A filter that names no group and no member, such as
+// filterGroups returns the groups and members that a viewer sees. A filter that names no group and no member, such as
 // that for a topic, leaves all of them. Groups in trouble get their room first.
-func (s *survey) groupsFor(filter string, troubled ...triage.Group) groupsView {
-	v := groupsView{Total: len(s.groups), Rows: []groupView{}, withMembers: map[string]bool{}}
+func (o *overview) filterGroups(filter string, troubled ...triage.Group) groupsView {
+	v := groupsView{Total: len(o.groups), Rows: []groupView{}, withMembers: map[string]bool{}}
 	var matching []groupView
-	for _, group := range s.groups {
+	for _, group := range o.groups {
 		v.Members += group.Members
 		v.withMembers[group.Group] = true
-		group.List = group.matching(strings.ToLower(filter))
+		group.List = group.matchingMembers(strings.ToLower(filter))
 		if len(group.List) > 0 {
 			matching = append(matching, group)
 		}
 	}
+
 	if len(matching) == 0 {
-		matching = slices.Clone(s.groups)
+		matching = slices.Clone(o.groups)
 	}
+
 	urgency := map[string]int{}
 	for i := range troubled {
 		urgency[troubled[i].Group] = len(troubled) - i
 	}
+
 	slices.SortStableFunc(matching, func(a, b groupView) int { return urgency[b.Group] - urgency[a.Group] })
 
 	room := maxMemberRows
@@ -182,25 +195,27 @@ func (s *survey) groupsFor(filter string, troubled ...triage.Group) groupsView {
 			v.Rows = append(v.Rows, group)
 		}
 	}
+
 	slices.SortFunc(v.Rows, func(a, b groupView) int { return strings.Compare(a.Group, b.Group) })
 	return v
 }
 
-// matching returns the members for a text in lower case: all if it is in the name of the group.
-func (g *groupView) matching(text string) []memberView {
+// matchingMembers returns the members for a text in lower case: all if it is in the name of the group.
+func (g *groupView) matchingMembers(text string) []memberView {
 	if strings.Contains(strings.ToLower(g.Group), text) {
 		return g.List
 	}
 	var members []memberView
 	for _, v := range g.List {
-		if namesMember(text, v.Client, v.Proxy, v.ID) {
+		if searchMatchesMember(text, v.Client, v.Proxy, v.ID) {
 			members = append(members, v)
 		}
 	}
 	return members
 }
 
-// namesMember reports whether a search for a text in lower case finds a member.
-func namesMember(text, client, proxy, memberID string) bool {
-	return strings.Contains(strings.ToLower(client), text) || strings.EqualFold(proxy, text) || strings.EqualFold(memberID, text)
+// searchMatchesMember reports whether a search for a text in lower case finds a member.
+func searchMatchesMember(text, client, proxy, memberID string) bool {
+	return strings.Contains(strings.ToLower(client), text) || strings.EqualFold(proxy, text) ||
+		strings.EqualFold(memberID, text)
 }

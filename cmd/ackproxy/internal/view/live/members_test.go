@@ -24,12 +24,14 @@ func TestAgeAcrossRenewals(t *testing.T) {
 	for name, read := range map[string][]string{"all lines": lines, "the last lines": lines[1190:]} {
 		m := newModel()
 		feedLines(t, m, read...)
-		member := m.surveyed(after(1203)).groupsFor("").Rows[0].List[0]
+		member := m.cachedOverview(after(1203)).filterGroups("").Rows[0].List[0]
 		if member.Oldest != 1203_000 || member.Late {
 			t.Errorf("%s: got member %+v, want an age of 1203 s and not late", name, member)
 		}
+
 		runs, err := json.Marshal(m.windowView(m.windows.Values()[0], after(1203)).Runs)
-		want := fmt.Sprintf(`[[0,0,"acquired",1,0,%d,0,false,%d]]`, after(1200+logtest.SidecarLock).UnixMilli(), logtest.Start.UnixMilli())
+		want := fmt.Sprintf(`[[0,0,"acquired",1,0,%d,0,false,%d]]`, after(1200+logtest.SidecarLock).UnixMilli(),
+			logtest.Start.UnixMilli())
 		if err != nil || string(runs) != want {
 			t.Errorf("%s: %s, %v, want %s", name, runs, err, want)
 		}
@@ -61,20 +63,24 @@ func TestAllMembersWithRates(t *testing.T) {
 		}
 		feedLines(t, m, p.Written()...)
 	}
-	s := m.surveyed(after(120))
-	if all := s.groupsFor(""); len(clientsOf(all)) != 50 || all.Members != 50 || all.Omitted != 0 {
+
+	s := m.cachedOverview(after(120))
+	if all := s.filterGroups(""); len(clientsOf(all)) != 50 || all.Members != 50 || all.Omitted != 0 {
 		t.Errorf("%d of %d members", len(clientsOf(all)), all.Members)
 	}
+
 	for filter, want := range map[string]string{"pod-7": "map[accept:1.5 reject:0.5]", "POD-8": "map[accept:2]"} {
-		list := s.groupsFor(filter).Rows[0].List
+		list := s.filterGroups(filter).Rows[0].List
 		if len(list) != 1 || fmt.Sprint(list[0].Rates) != want {
 			t.Errorf("%s: %+v, want %s", filter, list, want)
 		}
 	}
-	if n := len(clientsOf(s.groupsFor("orders/0"))); n != 50 {
+
+	if n := len(clientsOf(s.filterGroups("orders/0"))); n != 50 {
 		t.Errorf("%d members with the filter for a partition", n)
 	}
-	if idle := m.surveyed(after(300)).groupsFor("pod-7").Rows[0].List[0]; len(idle.Rates) != 0 || idle.Idle < 180_000 {
+	if idle := m.cachedOverview(after(300)).filterGroups("pod-7").Rows[0].List[0]; len(idle.Rates) != 0 ||
+		idle.Idle < 180_000 {
 		t.Errorf("three minutes later: %+v", idle)
 	}
 }
@@ -86,11 +92,12 @@ func TestSearchReachesOmittedGroups(t *testing.T) {
 		p.Deliver(float64(i)/100, 0, 0, 1)
 		feedLines(t, m, p.Written()...)
 	}
-	s := m.surveyed(after(1))
-	if all := s.groupsFor(""); all.Omitted != 5 || slices.Contains(clientsOf(all), "pod-54") {
+
+	s := m.cachedOverview(after(1))
+	if all := s.filterGroups(""); all.Omitted != 5 || slices.Contains(clientsOf(all), "pod-54") {
 		t.Errorf("%d omitted: %q", all.Omitted, clientsOf(all))
 	}
-	if found := clientsOf(s.groupsFor("group-54")); !slices.Equal(found, []string{"pod-54"}) {
+	if found := clientsOf(s.filterGroups("group-54")); !slices.Equal(found, []string{"pod-54"}) {
 		t.Errorf("the search finds %q", found)
 	}
 }
@@ -111,7 +118,8 @@ func TestMembersOfEndedProxiesAreGone(t *testing.T) {
 		}
 		feedLines(t, m, p.Written()...)
 	}
-	if got := clientsOf(m.surveyed(after(4)).groupsFor("")); !slices.Equal(got, []string{"alive"}) {
+
+	if got := clientsOf(m.cachedOverview(after(4)).filterGroups("")); !slices.Equal(got, []string{"alive"}) {
 		t.Errorf("listed clients: got %q, want only alive", got)
 	}
 }
@@ -123,22 +131,29 @@ func TestExplainWithoutEvents(t *testing.T) {
 		l := New(Config{Open: func(context.Context) source.Source {
 			return source.NewReader(strings.NewReader(strings.Join(lines, "")), nil)
 		}})
+
 		ask := func(parameter string) *httptest.ResponseRecorder {
 			w := httptest.NewRecorder()
-			l.explain(w, httptest.NewRequest("GET", "/explain?topic=orders&partition=0&offset=0"+parameter, nil))
+			l.serveExplain(w, httptest.NewRequest("GET", "/explain?topic=orders&partition=0&offset=0"+parameter, nil))
 			return w
 		}
+
 		for parameter, events := range map[string]int{"": len(lines), "&events=none": 0} {
 			body := ask(parameter).Body.Bytes()
-			var answer explainedHere
+			var answer explainResponse
 			err := json.Unmarshal(body, &answer)
-			if err != nil || len(answer.Events) != events || answer.EventCount != len(lines) || events == 0 && len(body) > 16<<10 {
-				t.Errorf("%s%s: %d bytes, %d of %d events, %v", name, parameter, len(body), len(answer.Events), answer.EventCount, err)
+			if err != nil || len(answer.Events) != events || answer.EventCount != len(lines) ||
+				events == 0 && len(body) > 16<<10 {
+				t.Errorf("%s%s: %d bytes, %d of %d events, %v",
+					name, parameter, len(body), len(answer.Events), answer.EventCount, err)
 			}
-			if d := answer.Deliveries[0]; name == "renewals" && (d.HeldMs != 0 || d.Renewals != 500 || !d.Until.Equal(after(500+logtest.SidecarLock))) {
+
+			if d := answer.Deliveries[0]; name == "renewals" &&
+				(d.HeldMs != 0 || d.Renewals != 500 || !d.Until.Equal(after(500+logtest.SidecarLock))) {
 				t.Errorf("a delivery that lasts: %+v", d)
 			}
 		}
+
 		if code := ask("&events=no").Code; code != 400 {
 			t.Errorf("events=no: got status %d, want 400", code)
 		}
@@ -153,7 +168,7 @@ func TestMemberLeavesInAnyOrderOfLines(t *testing.T) {
 	p.Deliver(3, 1, 1, 1).Ack(4, "accept", logtest.Accepted)
 	m := newModel()
 	feedLines(t, m, p.Written()...)
-	if got := clientsOf(m.surveyed(after(6)).groupsFor("")); len(got) > 0 {
+	if got := clientsOf(m.cachedOverview(after(6)).filterGroups("")); len(got) > 0 {
 		t.Errorf("listed clients: got %q, want none", got)
 	}
 }

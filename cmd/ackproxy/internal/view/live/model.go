@@ -16,42 +16,42 @@ import (
 
 // Limits of a model. If there are too many windows or members, the one without events for the longest time is removed.
 const (
-	maxWindows = 1 << 15
-	maxMembers = 1 << 15
-	maxGroups  = 1 << 9      // groups with their own rates
-	maxSize    = 1 << 20     // events that the ranges of all windows remember
-	maxOffset  = 1<<53 - 1   // largest exact number in JavaScript
-	maxRange   = int64(most) // records; nobody receives more at once
+	maxWindows        = 1 << 15
+	maxMembers        = 1 << 15
+	maxGroups         = 1 << 9                  // groups with their own rates
+	maxRetainedEvents = 1 << 20                 // events that the ranges of all windows remember
+	maxOffset         = 1<<53 - 1               // largest exact number in JavaScript
+	maxRange          = int64(maxWindowRecords) // records; nobody receives more at once
 )
 
 // model is the state of all share partitions. It is not safe for concurrent use.
 type model struct {
-	windows *simplelru.LRU[windowKey, *window]
-	members *simplelru.LRU[memberKey, *member]
-	joined  int         // number of members so far
-	size    int         // events that all windows retain
-	end     micros.Time // time of the latest event, in microseconds
-	rates   *rates
-	groups  *simplelru.LRU[string, *rates] // rates of the latest groups
-	notes   notes
-	survey  survey
+	windows     *simplelru.LRU[windowKey, *window]
+	members     *simplelru.LRU[memberKey, *member]
+	joined      int         // number of members so far
+	size        int         // events that all windows retain
+	lastEventAt micros.Time // time of the latest event, in microseconds
+	rates       *rates
+	groupRates  *simplelru.LRU[string, *rates] // rates of the latest groups
+	notes       noteSet
+	overview    overview
 
 	ruleTexts *simplelru.LRU[ruleKey, ruleText]
 
 	analysis    analysis
 	longestLock micros.Duration // in microseconds; a record can be held so long without an event
 
-	facts *simplelru.LRU[string, *groupFacts] // by group
-	sink  string                              // see story.Log.Sink
-	gaps  []coverage.Gap                      // that the log has reported
-	lacks []coverage.Gap                      // reportedGaps, followed by Config.ExternalGaps
-	chaos map[string]Note                     // armed scenarios by stream
-	proxy string                              // the first member's proxy
-	fleet bool                                // members have different proxies
+	facts             *simplelru.LRU[string, *groupFacts] // by group
+	sink              string                              // see story.Log.Sink
+	reportedGaps      []coverage.Gap                      // that the log has reported
+	allGaps           []coverage.Gap                      // reportedGaps, followed by Config.ExternalGaps
+	chaos             map[string]Note                     // armed scenarios by stream
+	proxy             string                              // the first member's proxy
+	hasSeveralProxies bool                                // members have different proxies
 
-	ended     *simplelru.LRU[string, struct{}]          // streams whose proxy has stopped or crashed
-	proxyGone func(stream string, heard time.Time) bool // see Config.ProxyGone
-	brokers   func() *sharelag.Snapshot                 // see Config.Brokers
+	endedStreams *simplelru.LRU[string, struct{}]          // streams whose proxy has stopped or crashed
+	proxyGone    func(stream string, heard time.Time) bool // see Config.ProxyGone
+	brokers      func() *sharelag.Snapshot                 // see Config.Brokers
 }
 
 // windowKey identifies a share partition. A re-created topic has a new id.
@@ -64,85 +64,91 @@ type memberKey struct{ group, id string }
 
 // member is a member of a share group.
 type member struct {
-	n                 int // unique number, which decides the letter and the colour on the page
+	number            int // unique number, which decides the letter and the colour on the page
 	group, id, client string
 	proxy, stream     string
 	// Events of several partitions come in any order, so their times decide whether the member has left.
-	left, received micros.Time // when it last left, and last received records, in microseconds
-	heard          micros.Time // time of its latest event, in microseconds
-	rates          memberRates
+	leftAt, receivedAt micros.Time // when it last left, and last received records, in microseconds
+	lastEventAt        micros.Time // time of its latest event, in microseconds
+	rates              memberRates
 	holding
 }
 
 // holding describes the records that a member holds, at the time of the last overview.
 type holding struct {
-	held  int64
-	since micros.Time // when it received its oldest record; 0 if that is not known
-	first micros.Time // when the first lock expires; 0 if the member holds nothing
-	lock  int64       // duration of that lock, in milliseconds
-	in    *window
-	at    int64 // offset of a record with that lock
+	held            int64
+	since           micros.Time // when it received its oldest record; 0 if that is not known
+	firstLockExpiry micros.Time // when the first lock expires; 0 if the member holds nothing
+	lockMs          int64       // duration of that lock, in milliseconds
+	lockWindow      *window
+	lockOffset      int64 // offset of a record with that lock
 }
 
 func newModel() *model {
-	m := &model{notes: notes{}, chaos: map[string]Note{}, rates: newRates(), analysis: newAnalysis("")}
-	m.groups, _ = simplelru.NewLRU[string, *rates](maxGroups, nil)
+	m := &model{notes: noteSet{}, chaos: map[string]Note{}, rates: newRates(), analysis: newAnalysis("")}
+	m.groupRates, _ = simplelru.NewLRU[string, *rates](maxGroups, nil)
 	m.windows, _ = simplelru.NewLRU(maxWindows, func(_ windowKey, w *window) { m.size -= w.size })
 	m.facts, _ = simplelru.NewLRU[string, *groupFacts](maxWindows, nil)
 	m.members, _ = simplelru.NewLRU[memberKey, *member](maxMembers, nil)
-	m.ended, _ = simplelru.NewLRU[string, struct{}](maxStreams, nil)
+	m.endedStreams, _ = simplelru.NewLRU[string, struct{}](maxStreams, nil)
 	m.ruleTexts, _ = simplelru.NewLRU[ruleKey, ruleText](maxDescribedRules, nil)
 	return m
 }
 
-// add applies an event.
-func (m *model) add(e *story.Event) {
+// addEvent applies an event.
+func (m *model) addEvent(e *story.Event) {
 	m.analysis.analyzer.Add(e)
-	m.end = max(m.end, micros.FromTime(e.At()))
-	m.noteUnanswered(e)
+	m.lastEventAt = max(m.lastEventAt, micros.FromTime(e.At()))
+	m.recordUnansweredFetches(e)
+
 	switch e.Type {
 	case event.TypeControl:
-		m.control(e)
+		m.applyControlEvent(e)
 	case event.TypeSession:
-		if member, ok := m.members.Peek(memberKey{e.Target.Group, e.Actor.MemberID}); ok && e.Verdict.State == event.VerdictAccepted {
-			member.left = max(member.left, closedAt(e))
+		if member, ok := m.members.Peek(memberKey{group: e.Target.Group, id: e.Actor.MemberID}); ok &&
+			e.Verdict.State == event.VerdictAccepted {
+			member.leftAt = max(member.leftAt, sessionClosedAt(e))
 		}
 	case event.TypeAcquire, event.TypeAck, event.TypeLeaseLapsed, event.TypePresumedArchived, event.TypeDeadLetter:
-		if w := m.window(e); w != nil {
-			m.change(w, e)
+		if w := m.getOrAddWindow(e); w != nil {
+			m.applyToWindow(w, e)
 		}
 	}
 }
 
-// Beyond keptAnyway windows or members, those without an event for idleAfter are evicted. Short-lived groups would otherwise
-// fill the limits of the model.
+// Beyond idleEvictionThreshold windows or members, those without an event for idleAfter are evicted. Short-lived groups
+// would otherwise fill the limits of the model.
 const (
-	keptAnyway = 1024
-	idleAfter  = FindingsWindow
+	idleEvictionThreshold = 1024
+	idleAfter             = FindingsWindow
 )
 
-// forgetIdle goes by the time of the log, so a page that is behind evicts no more than another.
-func (m *model) forgetIdle() {
-	before := m.end.Add(-max(micros.FromDuration(idleAfter), 2*m.longestLock))
-	for m.windows.Len() > keptAnyway {
-		if _, w, _ := m.windows.GetOldest(); w.heard >= before {
+// evictIdle goes by the time of the log, so a page that is behind evicts no more than another.
+func (m *model) evictIdle() {
+	before := m.lastEventAt.Add(-max(micros.FromDuration(idleAfter), 2*m.longestLock))
+	for m.windows.Len() > idleEvictionThreshold {
+		if _, w, _ := m.windows.GetOldest(); w.lastEventAt >= before {
 			break
 		}
 		m.windows.RemoveOldest()
 	}
-	for m.members.Len() > keptAnyway {
-		if _, by, _ := m.members.GetOldest(); by.heard >= before {
+
+	for m.members.Len() > idleEvictionThreshold {
+		if _, actor, _ := m.members.GetOldest(); actor.lastEventAt >= before {
 			break
 		}
 		m.members.RemoveOldest()
 	}
+
 	if m.facts.Len() <= 2*m.windows.Len() {
 		return
 	}
+
 	shown := map[string]bool{}
 	for _, key := range m.windows.Keys() {
 		shown[key.group] = true
 	}
+
 	for _, group := range m.facts.Keys() {
 		if !shown[group] {
 			m.facts.Remove(group)
@@ -150,108 +156,116 @@ func (m *model) forgetIdle() {
 	}
 }
 
-// change applies an event to a window.
-func (m *model) change(w *window, e *story.Event) {
+// applyToWindow applies an event to a window.
+func (m *model) applyToWindow(w *window, e *story.Event) {
 	before := w.size
-	by := m.member(e)
-	w.heard = max(w.heard, micros.FromTime(e.At()))
+	actor := m.upsertMember(e)
+	w.lastEventAt = max(w.lastEventAt, micros.FromTime(e.At()))
 	m.longestLock = max(m.longestLock, micros.FromMillis(e.Lease.LockTimeoutMs))
-	w.learn(e)
-	m.notes.deadLetters(e, w)
+	w.updateGroupFacts(e)
+	m.notes.addMissingPayloads(e, w)
+
 	switch e.Type {
 	case event.TypeAcquire:
-		m.acquire(w, e, by)
+		m.applyAcquire(w, e, actor)
 	case event.TypeAck:
-		m.ack(w, e, by)
+		m.applyAck(w, e, actor)
 	case event.TypeDeadLetter:
-		m.deadLetter(w, e, by)
+		m.applyDeadLetter(w, e, actor)
 	default:
-		m.lapse(w, e, by)
+		m.applyLapse(w, e, actor)
 	}
-	w.trim(m.scope(w))
-	for m.size += w.size - before; m.size > maxSize; {
+
+	w.evictOldRecords(m.storyScope(w))
+	for m.size += w.size - before; m.size > maxRetainedEvents; {
 		m.windows.RemoveOldest()
 	}
 }
 
-// confirmed reports whether an event proves that the broker gives the member records of this partition. Unproven claims
-// of clients create no window.
-func confirmed(e *story.Event) bool {
+// isConfirmedByBroker reports whether an event proves that the broker gives the member records of this partition.
+// Unproven claims of clients create no window.
+func isConfirmedByBroker(e *story.Event) bool {
 	return e.Type != "share.ack" || len(e.Ack.Delivery) > 0 || e.Verdict.State == "accepted"
 }
 
-// window returns the window of an event, and creates it if necessary.
-func (m *model) window(e *story.Event) *window {
+// getOrAddWindow returns the window of an event, and creates it if necessary.
+func (m *model) getOrAddWindow(e *story.Event) *window {
 	t := &e.Target
-	key := windowKey{t.Group, t.TopicID, t.Partition}
+	key := windowKey{group: t.Group, topicID: t.TopicID, partition: t.Partition}
 	w, ok := m.windows.Peek(key)
-	if !confirmed(e) && (!ok || e.Verdict.ErrorName != "INVALID_RECORD_STATE") { // the broker sends this error only to members that may read the topic
+	// the broker sends this error only to members that may read the topic
+	if !isConfirmedByBroker(e) && (!ok || e.Verdict.ErrorName != "INVALID_RECORD_STATE") {
 		return nil
 	}
 	if !ok {
 		w = &window{group: t.Group, topicID: t.TopicID, partition: t.Partition}
-		w.facts, w.streams = m.factsOf(t)
+		w.facts, w.streams = m.getOrAddGroupFacts(t)
 	}
+
 	m.windows.Add(key, w) // marks it as the newest
 
-	if topic := cmp.Or(t.Topic, t.TopicID); topic != w.topic && (t.Topic != "" || w.topic == "") { // the name of the topic may become known later
+	// the name of the topic may become known later
+	if topic := cmp.Or(t.Topic, t.TopicID); topic != w.topic && (t.Topic != "" || w.topic == "") {
 		w.topic = topic
 		w.id = fmt.Sprintf("%s/%s/%d", w.group, topic, w.partition)
 	}
 	return w
 }
 
-// member returns the member of an event.
-func (m *model) member(e *story.Event) *member {
-	key := memberKey{e.Target.Group, e.Actor.MemberID}
-	by, ok := m.members.Get(key)
+// upsertMember returns the member of an event.
+func (m *model) upsertMember(e *story.Event) *member {
+	key := memberKey{group: e.Target.Group, id: e.Actor.MemberID}
+	actor, ok := m.members.Get(key)
 	if !ok {
-		by = &member{n: m.joined, group: key.group, id: key.id, client: e.Client()}
-		if confirmed(e) && e.Type != event.TypeDeadLetter { // an unproven member must not replace another one
+		actor = &member{number: m.joined, group: key.group, id: key.id, client: e.Client()}
+		if isConfirmedByBroker(e) && e.Type != event.TypeDeadLetter { // an unproven member must not replace another one
 			m.joined++
-			m.members.Add(key, by)
+			m.members.Add(key, actor)
 		}
 	}
+
 	if e.Type == event.TypeDeadLetter { // the member may have left long ago
-		return by
+		return actor
 	}
-	by.proxy, m.proxy = e.Proxy.Instance, cmp.Or(m.proxy, e.Proxy.Instance)
-	m.fleet = m.fleet || by.proxy != m.proxy
-	by.stream = e.Origin()
+
+	actor.proxy, m.proxy = e.Proxy.Instance, cmp.Or(m.proxy, e.Proxy.Instance)
+	m.hasSeveralProxies = m.hasSeveralProxies || actor.proxy != m.proxy
+	actor.stream = e.Origin()
 	at := micros.FromTime(e.At())
-	by.heard = max(by.heard, at)
+	actor.lastEventAt = max(actor.lastEventAt, at)
+
 	switch {
 	case e.Type == event.TypeAcquire:
-		by.received = max(by.received, at)
+		actor.receivedAt = max(actor.receivedAt, at)
 	case e.Request.ClosesSession:
-		by.left = max(by.left, closedAt(e))
+		actor.leftAt = max(actor.leftAt, sessionClosedAt(e))
 	case e.Lease.Reason == event.ReasonConnectionClosed || e.Lease.Reason == event.ReasonSessionClosed:
-		by.left = max(by.left, at)
+		actor.leftAt = max(actor.leftAt, at)
 	}
-	return by
+	return actor
 }
 
-// closedAt returns when a request had closed its session. A fetch may be answered until then.
-func closedAt(e *story.Event) micros.Time {
+// sessionClosedAt returns when a request had closed its session. A fetch may be answered until then.
+func sessionClosedAt(e *story.Event) micros.Time {
 	if e.Time.Reply != nil {
 		return micros.FromTime(*e.Time.Reply)
 	}
 	return micros.FromTime(e.At())
 }
 
-// ranged reports whether the page can show a range.
-func ranged(first, last int64) bool {
+// isDisplayableRange reports whether the page can show a range.
+func isDisplayableRange(first, last int64) bool {
 	return 0 <= first && first <= last && last <= maxOffset && last-first < maxRange
 }
 
-// count counts records of a window and a member.
-func (m *model) count(w *window, e *story.Event, by *member, what int, records int64) {
-	by.rates.add(e.At(), what, records)
-	group, ok := m.groups.Get(w.group)
+// addToRates counts records of a window and a member.
+func (m *model) addToRates(w *window, e *story.Event, actor *member, counter int, records int64) {
+	actor.rates.addRecords(e.At(), counter, records)
+	group, ok := m.groupRates.Get(w.group)
 	if !ok {
 		group = newRates()
-		m.groups.Add(w.group, group)
+		m.groupRates.Add(w.group, group)
 	}
-	m.rates.add(e, what, records)
-	group.add(e, what, records)
+	m.rates.addRecords(e, counter, records)
+	group.addRecords(e, counter, records)
 }

@@ -39,7 +39,10 @@ func TestExpiredLocks(t *testing.T) {
 		end  func(*logtest.Delivery)
 		want int64
 	}{
-		"timeout":            {func(d *logtest.Delivery) { d.Ack(13, "accept", logtest.Refused); d.Lapse(14, "lock_timeout") }, 3},
+		"timeout": {func(d *logtest.Delivery) {
+			d.Ack(13, "accept", logtest.Refused)
+			d.Lapse(14, "lock_timeout")
+		}, 3},
 		"redelivered":        {func(d *logtest.Delivery) { d.Lapse(11.99, "redelivered") }, 3},
 		"closed afterwards":  {func(d *logtest.Delivery) { d.Lapse(13, "connection_closed") }, 3},
 		"late without error": {func(d *logtest.Delivery) { d.Ack(13, "accept", logtest.Accepted) }, 3},
@@ -61,9 +64,11 @@ func TestForgottenRecords(t *testing.T) {
 	p.Deliver(12, 0, 0, 2).Ack(12.1, "accept", logtest.Accepted)
 	p.Deliver(12, 1, 1000, 1).Ack(13, "accept", logtest.Accepted)
 	first.Lapse(14, "lock_timeout")
+
 	if _, v := viewOf(t, p.Written()...); v.InFlight != 0 || v.Lapsed != 1 {
 		t.Errorf("got %d records in flight and %d expired, want 0 and 1", v.InFlight, v.Lapsed)
 	}
+
 	p.Deliver(20, 0, 9, 1)
 	if m, v := viewOf(t, p.Written()...); v.InFlight != 10 || v.End != 9 || m.size != 1 {
 		t.Errorf("after a reset: %d in flight up to %d, size %d", v.InFlight, v.End, m.size)
@@ -75,24 +80,34 @@ func TestRepeatedRequests(t *testing.T) {
 	p := logtest.Sidecar("a")
 	d := p.Deliver(0, 0, 0, 1)
 	d.Ack(1, "reject", logtest.Accepted)
+
 	for range 500 {
-		p.Line("share.ack", 2, `"ack":{"asked":[{"first":0,"last":0,"type":"accept"}],"forwarded":"same"},`+logtest.Accepted+`,"anomalies":["ack_not_held"]`)
+		p.Line("share.ack", 2, `"ack":{"asked":[{"first":0,"last":0,"type":"accept"}],"forwarded":"same"},`+
+			logtest.Accepted+`,"anomalies":["ack_not_held"]`)
 	}
-	if m, v := viewOf(t, p.Written()...); m.size > 128 || v.Runs.runs[0].Result(v.Runs.in).State != story.Rejected {
-		t.Errorf("got size %d and result %+v, want at most 128 and rejected", m.size, v.Runs.runs[0].Result(v.Runs.in))
+
+	if m, v := viewOf(t, p.Written()...); m.size > 128 ||
+		v.Runs.ranges[0].Result(v.Runs.scope).State != story.Rejected {
+		t.Errorf("got size %d and result %+v, want at most 128 and rejected",
+			m.size, v.Runs.ranges[0].Result(v.Runs.scope))
 	}
 }
 
 func TestNotes(t *testing.T) {
 	p := logtest.Sidecar("a")
 	p.Control(0, `"kind":"chaos_armed","scenario":"lock-expiry","for_ms":60000`)
-	p.Deliver(1, 0, 1, 1).Ack(2, "reject", logtest.Accepted, logtest.Letters(0, 1, "too large"), `"policy":[{"name":"p","action":"failed"}],"anomalies":["late_ack"]`)
+	p.Deliver(1, 0, 1, 1).Ack(2, "reject", logtest.Accepted, logtest.Letters(0, 1, "too large"),
+		`"policy":[{"name":"p","action":"failed"}],"anomalies":["late_ack"]`)
+
 	m, _ := viewOf(t, p.Written()...)
 	var got []string
-	for _, n := range slices.Concat(m.chaosNotes(logtest.Start), m.notes.latest(logtest.Start), m.chaosNotes(logtest.Start.Add(time.Hour))) {
+	for _, n := range slices.Concat(m.chaosNotes(logtest.Start), m.notes.pruneAndList(logtest.Start),
+		m.chaosNotes(logtest.Start.Add(time.Hour))) {
 		got = append(got, n.Kind+" "+n.Group+n.Scenario)
 	}
-	if want := []string{"chaos_armed lock-expiry", "anomaly g", "payload_missing g", "policy_failed g"}; !slices.Equal(got, want) {
+
+	if want := []string{"chaos_armed lock-expiry", "anomaly g", "payload_missing g",
+		"policy_failed g"}; !slices.Equal(got, want) {
 		t.Errorf("%q, want %q", got, want)
 	}
 }
@@ -112,15 +127,20 @@ func (*endless) Close() error { return nil }
 func TestNeverCatchesUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log, w := new(endless), httptest.NewRecorder()
-		l := New(Config{Open: func(context.Context) source.Source { return log }, About: func() About { return About{} }})
+		l := New(Config{Open: func(context.Context) source.Source { return log }, About: func() About {
+			return About{}
+		}})
 		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 		defer cancel()
+
 		l.ServeHTTP(w, httptest.NewRequestWithContext(ctx, "GET", "/live", nil))
-		if first, _, _ := strings.Cut(w.Body.String(), "\n"); !strings.Contains(first, `"behind":1`) || !strings.Contains(first, `"windows"`) {
+		if first, _, _ := strings.Cut(w.Body.String(), "\n"); !strings.Contains(first, `"behind":1`) ||
+			!strings.Contains(first, `"windows"`) {
 			t.Errorf("the first event is %q", first)
 		}
+
 		before := log.batches.Load()
-		if time.Sleep(2 * linger); log.batches.Load() > before+1 {
+		if time.Sleep(2 * feedLinger); log.batches.Load() > before+1 {
 			t.Errorf("%d batches were read without a viewer", log.batches.Load()-before)
 		}
 	})

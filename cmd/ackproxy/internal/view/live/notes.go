@@ -60,32 +60,37 @@ type Note struct {
 
 // ChaosNote returns the note for a scenario that is armed until a time.
 func ChaosNote(scenario string, dryRun bool, until time.Time) Note {
-	return Note{Kind: event.KindChaosArmed, Scenario: scenario, DryRun: dryRun, Until: until.Round(time.Second).UnixMilli()}
+	return Note{
+		Kind:     event.KindChaosArmed,
+		Scenario: scenario,
+		DryRun:   dryRun,
+		Until:    until.Round(time.Second).UnixMilli(),
+	}
 }
 
-// key returns what distinguishes notes of the same kind.
-func (n *Note) key() string { return n.Policy + n.Anomaly + n.Reason + n.Proxy }
+// dedupKey returns what distinguishes notes of the same kind.
+func (n *Note) dedupKey() string { return n.Policy + n.Anomaly + n.Reason + n.Proxy }
 
 const (
-	remembered = 10 * time.Minute
-	maxNotes   = 64
+	recentPeriod = 10 * time.Minute
+	maxNotes     = 64
 )
 
-// notes has the recent problems. Equal problems share one note.
-type notes map[noteKey]*Note
+// noteSet has the recent problems. Equal problems share one note.
+type noteSet map[noteKey]*Note
 
 type noteKey struct{ kind, what, where string }
 
-// add adds a problem, or counts it if it is already there.
-func (all notes) add(n Note, at time.Time) {
-	key := noteKey{n.Kind, n.key(), n.Group + "/" + n.Topic}
-	old := all[key]
+// addOrMerge adds a problem, or counts it if it is already there.
+func (s noteSet) addOrMerge(n Note, at time.Time) {
+	key := noteKey{kind: n.Kind, what: n.dedupKey(), where: n.Group + "/" + n.Topic}
+	old := s[key]
 	if old == nil {
-		if len(all) >= maxNotes {
+		if len(s) >= maxNotes {
 			return
 		}
 		old = &n
-		all[key] = old
+		s[key] = old
 	} else {
 		old.Lost = old.Lost + n.Lost
 		old.Records = old.Records + n.Records
@@ -99,47 +104,70 @@ func (all notes) add(n Note, at time.Time) {
 			old.Client = ""
 		}
 	}
+
 	old.Times++
 	old.Time = at.UnixMilli()
 }
 
-// ack adds notes for anomalies and failed policies.
-func (all notes) ack(e *story.Event, w *window) {
+// addAckProblems adds notes for anomalies and failed policies.
+func (s noteSet) addAckProblems(e *story.Event, w *window) {
 	for _, a := range e.Anomalies {
 		client := strings.Clone(*cmp.Or(e.Actor.Claimed.ClientID, new("")))
-		all.add(Note{Kind: "anomaly", Anomaly: a, Client: client, Group: w.group, Topic: w.topic, Partition: &w.partition}, e.At())
+		s.addOrMerge(Note{
+			Kind:      "anomaly",
+			Anomaly:   a,
+			Client:    client,
+			Group:     w.group,
+			Topic:     w.topic,
+			Partition: &w.partition,
+		}, e.At())
 	}
+
 	for i := range e.Policy {
 		if a := &e.Policy[i]; a.Action == "failed" {
-			all.add(Note{Kind: "policy_failed", Policy: a.Name, Error: a.Error, Did: a.Did, Group: w.group}, e.At())
+			s.addOrMerge(Note{
+				Kind:   "policy_failed",
+				Policy: a.Name,
+				Error:  a.Error,
+				Did:    a.Did,
+				Group:  w.group,
+			}, e.At())
 		}
 	}
 }
 
-// deadLetters adds notes for dead letters without their payload.
-func (all notes) deadLetters(e *story.Event, w *window) {
+// addMissingPayloads adds notes for dead letters without their payload.
+func (s noteSet) addMissingPayloads(e *story.Event, w *window) {
 	for i := range e.DeadLetters {
 		if l := &e.DeadLetters[i]; l.LacksPayload() && l.State != event.LetterSpooled { // a later event names it again
-			n := Note{Kind: "payload_missing", Reason: cmp.Or(l.PayloadReason, l.Payload), Group: w.group, Topic: w.topic, Partition: &w.partition}
+			n := Note{
+				Kind:      "payload_missing",
+				Reason:    cmp.Or(l.PayloadReason, l.Payload),
+				Group:     w.group,
+				Topic:     w.topic,
+				Partition: &w.partition,
+			}
 			for _, r := range l.Ranges {
 				n.Records += int64(r.Last-r.First) + 1
 			}
-			all.add(n, e.At())
+			s.addOrMerge(n, e.At())
 		}
 	}
 }
 
-// latest returns the notes of the last minutes, in a stable order.
-func (all notes) latest(now time.Time) (list []Note) {
-	for key, n := range all {
-		if now.UnixMilli()-n.Time > remembered.Milliseconds() {
-			delete(all, key)
+// pruneAndList returns the notes of the last minutes, in a stable order.
+func (s noteSet) pruneAndList(now time.Time) (list []Note) {
+	for key, n := range s {
+		if now.UnixMilli()-n.Time > recentPeriod.Milliseconds() {
+			delete(s, key)
 			continue
 		}
 		list = append(list, *n)
 	}
+
 	slices.SortFunc(list, func(a, b Note) int {
-		return cmp.Or(cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Group, b.Group), cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.key(), b.key()))
+		return cmp.Or(cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Group, b.Group), cmp.Compare(a.Topic, b.Topic),
+			cmp.Compare(a.dedupKey(), b.dedupKey()))
 	})
 	return list
 }

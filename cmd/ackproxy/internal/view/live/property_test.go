@@ -32,6 +32,7 @@ func simulate(seed uint64) *simulation {
 		p.Limit = s.limit
 		s.proxies = append(s.proxies, p)
 	}
+
 	for range 1 + s.IntN(2) { // the second time, the group was reset
 		s.deliver(0, int64(len(s.truth)-1), 1)
 		s.now += 60
@@ -50,14 +51,17 @@ func (s *simulation) deliver(first, last int64, count int) {
 		if state.Waiting() && next > s.limit {
 			state = story.Archived
 		}
+
 		for o := d.First; o <= d.Last; o++ {
 			s.truth[o] = state
 		}
+
 		if state.Waiting() && s.IntN(6) > 0 {
 			s.deliver(d.First, d.Last, next)
 		}
 		end = max(end, s.now)
 	}
+
 	s.now = end
 }
 
@@ -83,6 +87,7 @@ func (s *simulation) end(d *logtest.Delivery) (story.State, int) {
 		d.Lapse(s.now, "connection_closed")
 		return story.Lapsed, d.Count + 1
 	}
+
 	d.Ack(s.now, "release", logtest.Accepted)
 	return story.Released, d.Count + 1
 }
@@ -108,24 +113,30 @@ func TestAnyOrderOfFiles(t *testing.T) {
 		if crash {
 			s.proxies[0].Crash(s.Float64() * s.now)
 		}
+
 		feedLines(t, m, s.files()...)
 		w := m.windows.Values()[0]
-		for _, r := range w.runs {
-			found, err := render.Find(source.NewReader(strings.NewReader(strings.Join(s.files(), "")), nil), source.Record{Topic: "orders", Offset: r.last})
+		for _, r := range w.ranges {
+			found, err := render.Find(source.NewReader(strings.NewReader(strings.Join(s.files(), "")), nil),
+				source.Record{Topic: "orders", Offset: r.last})
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			stories, err := found.Stories("g")
 			if err != nil {
 				t.Fatal(err)
 			}
-			page, truth := r.Result(m.scope(w)), s.truth[r.first]
-			if seen[page.State]++; page != stories[0].Result || page.State != truth && !(crash && truth.Waiting() && page.State == story.Unknown) {
+
+			page, truth := r.Result(m.storyScope(w)), s.truth[r.first]
+			if seen[page.State]++; page != stories[0].Result ||
+				page.State != truth && !(crash && truth.Waiting() && page.State == story.Unknown) {
 				render.PrintStories(t.Output(), stories, false)
 				t.Fatalf("seed %d: offset %d is %s, and the page has %+v", seed, r.first, truth, page)
 			}
 		}
 	}
+
 	if len(seen) != 6 {
 		t.Errorf("not all states were tried: %v", seen)
 	}

@@ -28,8 +28,9 @@ type ruleText struct {
 	groups []pattern.Pattern // nil if it may match any
 }
 
-// describeRules keeps what a control event of the kind "rules" says about each. Only a status says that they are active.
-func (m *model) describeRules(line []byte) {
+// storeRuleDescriptions keeps what a control event of the kind "rules" says about each. Only a status says that they
+// are active.
+func (m *model) storeRuleDescriptions(line []byte) {
 	var announced struct {
 		Control struct {
 			SHA256 string
@@ -39,11 +40,16 @@ func (m *model) describeRules(line []byte) {
 			}
 		}
 	}
+
 	if json.Unmarshal(line, &announced) != nil {
 		return
 	}
+
 	for _, r := range announced.Control.Rules {
-		m.ruleTexts.Add(ruleKey{announced.Control.SHA256, r.Name}, ruleText{r.Match + ": " + r.Do, r.Groups})
+		m.ruleTexts.Add(ruleKey{sha256: announced.Control.SHA256, name: r.Name}, ruleText{
+			text:   r.Match + ": " + r.Do,
+			groups: r.Groups,
+		})
 	}
 }
 
@@ -54,7 +60,8 @@ type rulesView struct {
 	LoneProxy bool       `json:"lone_proxy,omitempty"`
 }
 
-// ruleList has the rules of some proxies. They have stated that they have none if it has no Rules, and counts no others.
+// ruleList has the rules of some proxies. They have stated that they have none if it has no Rules, and counts no
+// others.
 type ruleList struct {
 	Proxies string     `json:"proxies"`
 	Rules   []ruleView `json:"rules,omitempty"`
@@ -72,10 +79,11 @@ type ruleView struct {
 // rulesView returns the rules of the proxies that serve a group.
 func (m *model) rulesView(all *roster.Roster, group string) rulesView {
 	v := rulesView{LoneProxy: all.Basis == roster.FromProxy}
-	stated, unknown := statusesFor(all, m.analysis.latest, group)
+	stated, unknown := splitProxiesByKnownStatus(all, m.analysis.latest, group)
 	var keys []string
 	lists := map[string]ruleList{}
 	proxies := map[string][]string{}
+
 	for _, p := range stated {
 		key := fmt.Sprintf("%#v", p.Status.Rules)
 		if proxies[key] == nil {
@@ -84,21 +92,24 @@ func (m *model) rulesView(all *roster.Roster, group string) rulesView {
 		}
 		proxies[key] = append(proxies[key], p.Name)
 	}
+
 	for _, key := range keys[:min(len(keys), maxRuleLists)] {
 		list := lists[key]
-		list.Proxies = someProxies(proxies[key])
+		list.Proxies = abbreviateProxyNames(proxies[key])
 		v.Lists = append(v.Lists, list)
 	}
+
 	if more := len(keys) - maxRuleLists; more > 0 {
 		text := fmt.Sprintf("ackproxy status shows the other sets of rules: %d more.", more)
 		v.Unknown = append(v.Unknown, suggest.InText(text))
 	}
 	if len(unknown) > 0 {
-		v.Unknown = append(v.Unknown, "Not known for "+someProxies(unknown)+": no current status.")
+		v.Unknown = append(v.Unknown, "Not known for "+abbreviateProxyNames(unknown)+": no current status.")
 	}
 	if len(stated)+len(unknown) == 0 {
 		v.Unknown = append(v.Unknown, "Not known: no running proxy is known to serve this group.")
 	}
+
 	for _, text := range all.Unread {
 		v.Unknown = append(v.Unknown, "Not read: "+term.Visible(text)+".")
 	}
@@ -110,7 +121,7 @@ func (m *model) ruleList(sets []proxystatus.RuleSet, group string) (list ruleLis
 		list.Omitted += set.Omitted
 		list.Stale = list.Stale || set.Stale
 		for _, r := range set.InForce {
-			known, _ := m.ruleTexts.Get(ruleKey{set.SHA256, r.Name})
+			known, _ := m.ruleTexts.Get(ruleKey{sha256: set.SHA256, name: r.Name})
 			if group != "" && known.groups != nil && !pattern.MatchesAny(known.groups, group) {
 				list.Others++
 				continue
@@ -118,14 +129,25 @@ func (m *model) ruleList(sets []proxystatus.RuleSet, group string) (list ruleLis
 			if r.Note != "" {
 				known.text = strings.TrimSpace(known.text + " (" + r.Note + ")")
 			}
-			list.Rules = append(list.Rules, ruleView{term.Visible(r.Name), r.DryRun, term.Visible(known.text)})
+
+			list.Rules = append(list.Rules, ruleView{
+				Name:   term.Visible(r.Name),
+				DryRun: r.DryRun,
+				Text:   term.Visible(known.text),
+			})
 		}
 	}
+
 	return list
 }
 
-// statusesFor returns the proxies of a group that have a current status, and the names of those that may run without one.
-func statusesFor(all *roster.Roster, r *findings.Report, group string) (stated []*roster.Proxy, unknown []string) {
+// splitProxiesByKnownStatus returns the proxies of a group that have a current status, and the names of those that may
+// run without one.
+func splitProxiesByKnownStatus(
+	all *roster.Roster,
+	r *findings.Report,
+	group string,
+) (stated []*roster.Proxy, unknown []string) {
 	logged := proxiesInLog(r, group)
 	listed := map[string]bool{}
 	for i := range all.Proxies {
@@ -140,17 +162,20 @@ func statusesFor(all *roster.Roster, r *findings.Report, group string) (stated [
 			stated = append(stated, p)
 		}
 	}
+
 	for name := range logged {
 		if !listed[name] && all.Basis != roster.FromProxy {
 			unknown = append(unknown, name)
 		}
 	}
+
 	slices.Sort(unknown)
 	slices.SortStableFunc(stated, func(a, b *roster.Proxy) int { return strings.Compare(a.Name, b.Name) })
 	return stated, slices.Compact(unknown)
 }
 
-// proxiesInLog returns the proxies that have served or limited a group. A roster lacks a group that was paused from the start.
+// proxiesInLog returns the proxies that have served or limited a group. A roster lacks a group that was paused from the
+// start.
 func proxiesInLog(r *findings.Report, group string) map[string]bool {
 	names := map[string]bool{}
 	for i := range r.Pods {
@@ -158,6 +183,7 @@ func proxiesInLog(r *findings.Report, group string) map[string]bool {
 			names[r.Pods[i].Proxy] = true
 		}
 	}
+
 	for i := range r.Limits {
 		if r.Limits[i].Group != group {
 			continue
@@ -169,5 +195,5 @@ func proxiesInLog(r *findings.Report, group string) map[string]bool {
 	return names
 }
 
-// someProxies names the first proxies, and counts the others.
-func someProxies(names []string) string { return term.JoinFirst(names, 3) }
+// abbreviateProxyNames names the first proxies, and counts the others.
+func abbreviateProxyNames(names []string) string { return term.JoinFirst(names, 3) }

@@ -13,8 +13,11 @@ import (
 func TestRulesInForceSayOnlyWhatIsKnown(t *testing.T) {
 	t.Parallel()
 	with := func(sha256 string) *proxystatus.Status {
-		return &proxystatus.Status{Rules: []proxystatus.RuleSet{{SHA256: sha256, InForce: []proxystatus.Rule{{Name: "retry"}}}}}
+		return &proxystatus.Status{
+			Rules: []proxystatus.RuleSet{{SHA256: sha256, InForce: []proxystatus.Rule{{Name: "retry"}}}},
+		}
 	}
+
 	running := func(name string, status *proxystatus.Status) roster.Proxy {
 		return roster.Proxy{Name: name, State: roster.Running, Groups: []string{"billing"}, Status: status}
 	}
@@ -24,11 +27,22 @@ func TestRulesInForceSayOnlyWhatIsKnown(t *testing.T) {
 		inLog   string // a proxy that has served the group
 		want    string
 	}{
-		"no roster":         {want: noProxy},
-		"of another group":  {proxies: []roster.Proxy{{Name: "a", State: roster.Running, Groups: []string{"mail"}, Status: with("new")}}, want: noProxy},
-		"stopped":           {proxies: []roster.Proxy{{Name: "a", State: roster.Stopped, Groups: []string{"billing"}, LastStatus: with("new")}}, want: noProxy},
-		"only in the log":   {inLog: "a", want: `{"unknown":["Not known for a: no current status."]}`},
-		"stated to be none": {proxies: []roster.Proxy{running("a", &proxystatus.Status{})}, want: `{"lists":[{"proxies":"a"}]}`},
+		"no roster": {want: noProxy},
+		"of another group": {
+			proxies: []roster.Proxy{{Name: "a", State: roster.Running, Groups: []string{"mail"}, Status: with("new")}},
+			want:    noProxy,
+		},
+		"stopped": {
+			proxies: []roster.Proxy{
+				{Name: "a", State: roster.Stopped, Groups: []string{"billing"}, LastStatus: with("new")},
+			},
+			want: noProxy,
+		},
+		"only in the log": {inLog: "a", want: `{"unknown":["Not known for a: no current status."]}`},
+		"stated to be none": {
+			proxies: []roster.Proxy{running("a", &proxystatus.Status{})},
+			want:    `{"lists":[{"proxies":"a"}]}`,
+		},
 		"one without a status": {
 			proxies: []roster.Proxy{running("a", &proxystatus.Status{}), running("b", nil)},
 			want:    `{"lists":[{"proxies":"a"}],"unknown":["Not known for b: no current status."]}`,
@@ -38,8 +52,10 @@ func TestRulesInForceSayOnlyWhatIsKnown(t *testing.T) {
 			want: `{"lists":[{"proxies":"a","rules":[{"name":"retry"}]}]}`,
 		},
 		"stale, and without room": {
-			proxies: []roster.Proxy{running("a", &proxystatus.Status{Rules: []proxystatus.RuleSet{{Stale: true, Omitted: 7}}})},
-			want:    `{"lists":[{"proxies":"a","omitted":7,"stale":true}]}`,
+			proxies: []roster.Proxy{running("a", &proxystatus.Status{
+				Rules: []proxystatus.RuleSet{{Stale: true, Omitted: 7}},
+			})},
+			want: `{"lists":[{"proxies":"a","omitted":7,"stale":true}]}`,
 		},
 		"a rule for another group": {
 			proxies: []roster.Proxy{running("a", with("for mail"))},
@@ -58,11 +74,16 @@ func TestRulesInForceSayOnlyWhatIsKnown(t *testing.T) {
 		p.Control(1, `"kind":"rules","sha256":"new","rules":[{"name":"retry","match":"type reject","do":"change to release"},{"name":"expired"}]`)
 		p.Control(1, `"kind":"rules","sha256":"for mail","rules":[{"name":"retry","match":"m","do":"d","groups":["mail"]}]`)
 		p.Control(1, `"kind":"rules","sha256":"for billing","rules":[{"name":"retry","match":"m","do":"d","groups":["mail","bill*"]}]`)
+
 		m := feedOf(t, p.Written()...).model
 		if c.inLog != "" {
 			m.analysis.latest = &findings.Report{Pods: []findings.Pod{{Group: "billing", Proxy: c.inLog}}}
 		}
-		got, err := json.Marshal(m.rulesView(&roster.Roster{Basis: roster.FromHeartbeats, Proxies: c.proxies}, "billing"))
+
+		got, err := json.Marshal(m.rulesView(&roster.Roster{
+			Basis:   roster.FromHeartbeats,
+			Proxies: c.proxies,
+		}, "billing"))
 		if err != nil || string(got) != c.want {
 			t.Errorf("%s: got %s, %v\nwant %s", name, got, err, c.want)
 		}

@@ -24,8 +24,8 @@ type groupFacts struct {
 	unanswered   coverage.Unanswered
 }
 
-// factsOf returns the facts of a group, and the streams that have served it with a topic.
-func (m *model) factsOf(t *event.Target) (*groupFacts, map[string]bool) {
+// getOrAddGroupFacts returns the facts of a group, and the streams that have served it with a topic.
+func (m *model) getOrAddGroupFacts(t *event.Target) (*groupFacts, map[string]bool) {
 	g, ok := m.facts.Get(t.Group)
 	if !ok || len(g.streams) >= maxTopics {
 		g = &groupFacts{streams: map[string]map[string]bool{}}
@@ -37,8 +37,8 @@ func (m *model) factsOf(t *event.Target) (*groupFacts, map[string]bool) {
 	return g, g.streams[t.TopicID]
 }
 
-// learn records what an event shows about the window's group.
-func (w *window) learn(e *story.Event) {
+// updateGroupFacts records what an event shows about the window's group.
+func (w *window) updateGroupFacts(e *story.Event) {
 	if len(w.streams) >= maxStreams { // those that still run come back with their next event
 		clear(w.streams)
 	}
@@ -50,15 +50,21 @@ func (w *window) learn(e *story.Event) {
 	}
 }
 
-// scope returns what package story needs to judge the records of a window.
-func (m *model) scope(w *window) *story.Scope {
+// storyScope returns what package story needs to judge the records of a window.
+func (m *model) storyScope(w *window) *story.Scope {
 	return &story.Scope{
-		Group: w.group, End: m.end, HighestCount: w.facts.highestCount, Streams: w.streams, Gaps: m.lacks, Unanswered: w.facts.unanswered,
+		Group:        w.group,
+		End:          m.lastEventAt,
+		HighestCount: w.facts.highestCount,
+		Streams:      w.streams,
+		Gaps:         m.allGaps,
+		Unanswered:   w.facts.unanswered,
 	}
 }
 
-// noteUnanswered keeps the fetches of an event that may have taken records. A group without deliveries has none that wait.
-func (m *model) noteUnanswered(e *story.Event) {
+// recordUnansweredFetches keeps the fetches of an event that may have taken records. A group without deliveries has
+// none that wait.
+func (m *model) recordUnansweredFetches(e *story.Event) {
 	f, ok := coverage.UnansweredFetches(&e.Event)
 	if !ok {
 		return
@@ -68,35 +74,44 @@ func (m *model) noteUnanswered(e *story.Event) {
 	}
 }
 
-// control applies an event about the log itself.
-func (m *model) control(e *story.Event) {
+// applyControlEvent applies an event about the log itself.
+func (m *model) applyControlEvent(e *story.Event) {
 	c := e.Control
 	if c == nil {
 		return
 	}
+
 	gap, isFinding := coverage.Reported(&e.Event, m.sink)
 	if isFinding {
 		m.addGap(gap)
 	}
 	if c.Kind == event.KindStop {
-		m.ended.Add(e.Origin(), struct{}{})
+		m.endedStreams.Add(e.Origin(), struct{}{})
 	}
+
 	for _, before := range c.Previous {
 		if before.Ended == event.CutOff {
-			m.ended.Add(before.Stream, struct{}{})
+			m.endedStreams.Add(before.Stream, struct{}{})
 		}
 	}
+
 	switch c.Kind {
 	case event.KindGap:
 		if isFinding {
 			return
 		}
 		// Another sink than the one that the page reads has lost events.
-		m.notes.add(Note{Kind: "audit_gap", Lost: c.LostEvents(), Reason: cmp.Or(c.Reason, c.Sink, c.Kind), Groups: c.Groups, Proxy: m.named(e.Proxy.Instance)}, e.At())
+		m.notes.addOrMerge(Note{
+			Kind:   "audit_gap",
+			Lost:   c.LostEvents(),
+			Reason: cmp.Or(c.Reason, c.Sink, c.Kind),
+			Groups: c.Groups,
+			Proxy:  m.proxyNameIfSeveral(e.Proxy.Instance),
+		}, e.At())
 	case event.KindRules:
-		m.describeRules(e.Line)
+		m.storeRuleDescriptions(e.Line)
 	case event.KindSkipped:
-		m.miss()
+		m.recordMissedEvents()
 	case event.KindChaosArmed:
 		if len(m.chaos) < maxStreams {
 			m.chaos[e.Stream.ID] = ChaosNote(c.Scenario, c.DryRun, e.At().Add(time.Duration(c.ForMs)*time.Millisecond))
@@ -106,9 +121,9 @@ func (m *model) control(e *story.Event) {
 	}
 }
 
-// named returns the name of a proxy if there are several.
-func (m *model) named(proxy string) string {
-	if !m.fleet {
+// proxyNameIfSeveral returns the name of a proxy if there are several.
+func (m *model) proxyNameIfSeveral(proxy string) string {
+	if !m.hasSeveralProxies {
 		return ""
 	}
 	return proxy
@@ -119,36 +134,39 @@ func (m *model) chaosNotes(now time.Time) (all []Note) {
 	maps.DeleteFunc(m.chaos, func(_ string, n Note) bool { return n.Until < now.UnixMilli() })
 	for _, stream := range slices.Sorted(maps.Keys(m.chaos)) {
 		n := m.chaos[stream]
-		n.Proxy = m.named(coverage.ProxyOf(stream))
+		n.Proxy = m.proxyNameIfSeveral(coverage.ProxyOf(stream))
 		all = append(all, n)
 	}
 	return all[:min(len(all), maxNotes)]
 }
 
 // recordMissedEvents adds a gap for events that the page has not read.
-func (m *model) miss() {
-	m.addGap(coverage.Gap{To: m.end.Std()})
+func (m *model) recordMissedEvents() {
+	m.addGap(coverage.Gap{To: m.lastEventAt.Std()})
 }
 
 // addGap remembers a gap. For the state of a record only its end matters, so it replaces an earlier one of its kind.
 // If there are too many, the two oldest become one that concerns everybody.
 func (m *model) addGap(gap coverage.Gap) {
-	outside := m.lacks[len(m.gaps):]
-	i := slices.IndexFunc(m.gaps, func(o coverage.Gap) bool {
+	outside := m.allGaps[len(m.reportedGaps):]
+	i := slices.IndexFunc(m.reportedGaps, func(o coverage.Gap) bool {
 		return o.Stream == gap.Stream && o.Proxy == gap.Proxy && slices.Equal(o.Groups, gap.Groups)
 	})
 	switch {
 	case i < 0:
-		m.gaps = append(m.gaps, gap)
-	case gap.To.After(m.gaps[i].To):
-		m.gaps[i] = gap
+		m.reportedGaps = append(m.reportedGaps, gap)
+	case gap.To.After(m.reportedGaps[i].To):
+		m.reportedGaps[i] = gap
 	}
-	if len(m.gaps) > maxGaps {
-		slices.SortFunc(m.gaps, func(a, b coverage.Gap) int { return a.To.Compare(b.To) })
-		m.gaps = slices.Replace(m.gaps, 0, 2, coverage.Gap{To: m.gaps[1].To})
+
+	if len(m.reportedGaps) > maxGaps {
+		slices.SortFunc(m.reportedGaps, func(a, b coverage.Gap) int { return a.To.Compare(b.To) })
+		m.reportedGaps = slices.Replace(m.reportedGaps, 0, 2, coverage.Gap{To: m.reportedGaps[1].To})
 	}
-	m.setLacks(outside)
+	m.setExternalGaps(outside)
 }
 
-// setLacks sets the gaps that no event reports.
-func (m *model) setLacks(outside []coverage.Gap) { m.lacks = slices.Concat(m.gaps, outside) }
+// setExternalGaps sets the gaps that no event reports.
+func (m *model) setExternalGaps(outside []coverage.Gap) {
+	m.allGaps = slices.Concat(m.reportedGaps, outside)
+}

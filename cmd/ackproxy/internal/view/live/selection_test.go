@@ -17,7 +17,7 @@ func partOf[T any](t *testing.T, f *feed, q query, name string) (part T) {
 	t.Helper()
 	q.size = 5
 	v := &viewer{feed: f, sent: map[string]json.RawMessage{}, query: q}
-	if _, err := v.next(after(28), &Config{About: func() About { return About{} }}); err != nil {
+	if _, err := v.nextUpdate(after(28), &Config{About: func() About { return About{} }}); err != nil {
 		t.Fatal(err)
 	}
 	if err := json.Unmarshal(v.sent[name], &part); err != nil {
@@ -49,6 +49,7 @@ func TestDirectoryHasEveryGroupInTrouble(t *testing.T) {
 	if first, last := got.Rows[0].Group, got.Rows[len(got.Rows)-1].Group; first != "lost-59" || last != "calm-59" {
 		t.Errorf("the rows go from %s to %s, want from the most urgent, lost-59, to the selected, calm-59", first, last)
 	}
+
 	got = partOf[directoryView](t, f, query{group: "lost-00", filter: "CALM-58"}, "directory")
 	if len(got.Rows) != 1 || got.Rows[0].Group != "calm-58" || got.Total != 120 {
 		t.Errorf("a search gives %+v, want calm-58 alone of 120", got)
@@ -59,11 +60,15 @@ func TestOtherGroupsDoNotCrowdOutTheSelected(t *testing.T) {
 	f := manyGroups(t)
 	for group, want := range map[string]string{"lost-00": "lost", "calm-59": "lock_ending"} {
 		notes := partOf[[]Note](t, f, query{group: group}, "attention")
-		notes = slices.DeleteFunc(notes, func(n Note) bool { return n.Kind == string(findings.LogIncomplete) && n.Group == "" }) // it concerns all
+		// it concerns all
+		notes = slices.DeleteFunc(notes, func(n Note) bool {
+			return n.Kind == string(findings.LogIncomplete) && n.Group == ""
+		})
 		if got := kindsOf(notes); !slices.Equal(got, []string{want}) {
 			t.Errorf("%s has the notes %q, want only %s", group, got, want)
 		}
 	}
+
 	if got := partOf[struct{ Late int }](t, f, query{group: "calm-59"}, "windows"); got.Late != 1 {
 		t.Errorf("%d partitions have a lock that is about to expire, want the group's one", got.Late)
 	}
@@ -80,15 +85,22 @@ func TestSummaryTellsUnknownFromZero(t *testing.T) {
 		{Group: "mail", Lag: new(int64(0))},
 		{Group: "search", DeadLettered: 40},
 	}
+
 	for i := range topics {
-		topics[i].Checks = map[findings.Question]findings.CheckResult{findings.Accounted: findings.OK, findings.Succeeds: findings.OK, findings.KeepsUp: findings.OK}
+		topics[i].Checks = map[findings.Question]findings.CheckResult{
+			findings.Accounted: findings.OK,
+			findings.Succeeds:  findings.OK,
+			findings.KeepsUp:   findings.OK,
+		}
 	}
+
 	text := func(n *int64) string {
 		if n == nil {
 			return "unknown"
 		}
 		return fmt.Sprint(*n)
 	}
+
 	for _, c := range []struct {
 		group string
 		lines int64
@@ -100,8 +112,9 @@ func TestSummaryTellsUnknownFromZero(t *testing.T) {
 		{"search", 1, "lag unknown without 1 topics, oldest 0, letters 40"},
 		{"gone", 1, "lag unknown without 0 topics, oldest 0, letters unknown"},
 	} {
-		v := summaryOf(&findings.Report{Topics: topics, Lines: c.lines}, c.group, false)
-		got := fmt.Sprintf("lag %s without %d topics, oldest %d, letters %s", text(v.Lag), v.TopicsWithoutLag, v.OldestWaitingMs, text(v.DeadLetters))
+		v := buildGroupSummary(&findings.Report{Topics: topics, Lines: c.lines}, c.group, false)
+		got := fmt.Sprintf("lag %s without %d topics, oldest %d, letters %s",
+			text(v.Lag), v.TopicsWithoutLag, v.OldestWaitingMs, text(v.DeadLetters))
 		if got != c.want {
 			t.Errorf("%s with %d lines: %s, want %s", c.group, c.lines, got, c.want)
 		}
@@ -115,10 +128,12 @@ func TestProxiesOfOtherGroupsShowOnlyIfTheyNeedALook(t *testing.T) {
 		{Name: "other", Groups: []string{"mail"}},
 		{Name: "own", Groups: []string{"billing"}},
 	}}
+
 	var names []string
-	for _, row := range proxiesViewOf(all, "billing").Rows {
+	for _, row := range buildProxiesView(all, "billing").Rows {
 		names = append(names, row.Cells[0].Text)
 	}
+
 	if got, want := strings.Join(names, " "), "silent own"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}

@@ -10,57 +10,73 @@ import (
 )
 
 const (
-	mostViewers = 64
-	mostRows    = 50
-	pace        = 250 * time.Millisecond // time between two events of a stream
-	backlogWait = 500 * time.Millisecond // how long the first event waits for the model to catch up
+	maxViewers     = 64
+	maxWindowRows  = 50
+	updateInterval = 250 * time.Millisecond // time between two events of a stream
+	backlogWait    = 500 * time.Millisecond // how long the first event waits for the model to catch up
 )
 
 // ServeHTTP sends server-sent events until the viewer leaves. The parameters describe the viewer's screen.
 func (l *Live) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	f := l.enter()
-	defer l.leave()
-	if l.viewerCount() > mostViewers {
-		http.Error(w, fmt.Sprintf("%d viewers are connected already", mostViewers), http.StatusServiceUnavailable)
+	f := l.addViewer()
+	defer l.removeViewer()
+
+	if l.viewerCount() > maxViewers {
+		http.Error(w, fmt.Sprintf("%d viewers are connected already", maxViewers), http.StatusServiceUnavailable)
 		return
 	}
+
 	select {
-	case <-f.caught:
+	case <-f.caughtUp:
 	case <-time.After(backlogWait):
 	case <-r.Context().Done():
 		return
 	}
-	number := func(name string, least, most int) int {
+
+	number := func(name string, least, limit int) int {
 		n, _ := strconv.Atoi(r.FormValue(name))
-		return max(least, min(n, most))
+		return max(least, min(n, limit))
 	}
-	v := &viewer{feed: f, sent: map[string]json.RawMessage{}, query: query{
-		open: r.FormValue("open"), sort: r.FormValue("sort"), filter: r.FormValue("filter"), group: r.FormValue("group"),
-		page: number("page", 0, maxWindows), size: cmp.Or(number("size", 0, mostRows), 12),
-	}}
+
+	v := &viewer{
+		feed: f,
+		sent: map[string]json.RawMessage{},
+		query: query{
+			open:   r.FormValue("open"),
+			sort:   r.FormValue("sort"),
+			filter: r.FormValue("filter"),
+			group:  r.FormValue("group"),
+			page:   number("page", 0, maxWindows),
+			size:   cmp.Or(number("size", 0, maxWindowRows), 12),
+		},
+	}
+
 	w.Header().Set("Content-Type", "text/event-stream")
 	w.Header().Set("Cache-Control", "no-store")
 	c := http.NewResponseController(w)
 	_ = c.SetReadDeadline(time.Time{}) // the deadline of the server would cancel the context
-	l.stream(c, w, r, v)
+	l.streamUpdates(c, w, r, v)
 }
 
-// stream sends events until the viewer leaves or the log ends.
-func (l *Live) stream(c *http.ResponseController, w http.ResponseWriter, r *http.Request, v *viewer) {
-	tick := time.NewTicker(pace)
+// streamUpdates sends events until the viewer leaves or the log ends.
+func (l *Live) streamUpdates(c *http.ResponseController, w http.ResponseWriter, r *http.Request, v *viewer) {
+	tick := time.NewTicker(updateInterval)
 	defer tick.Stop()
+
 	for {
-		event, err := v.next(time.Now(), &l.cfg)
+		event, err := v.nextUpdate(time.Now(), &l.cfg)
 		if err != nil {
 			return
 		}
+
 		_ = c.SetWriteDeadline(time.Now().Add(30 * time.Second)) // for a client that has stopped reading
 		if _, err := fmt.Fprintf(w, "data: %s\n\n", event); err != nil || c.Flush() != nil {
 			return
 		}
+
 		select {
 		case <-tick.C:
-		case <-v.feed.over:
+		case <-v.feed.done:
 			return
 		case <-r.Context().Done():
 			return

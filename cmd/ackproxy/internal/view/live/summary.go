@@ -8,34 +8,38 @@ import (
 	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
 )
 
-// summaryView has what the page says about the selected group whatever its verdicts are, as the first rows of "ackproxy report" do.
+// summaryView has what the page says about the selected group whatever its verdicts are, as the first rows of "ackproxy
+// report" do.
 type summaryView struct {
 	checksView // its Lag is that of the topics whose lag is known
 
 	// Ongoing has the kinds of the findings that go on, for each question that has any.
 	Ongoing map[findings.Question][]findings.Kind `json:"ongoing,omitempty"`
 
-	TopicsWithoutLag     int   `json:"topics_without_lag,omitempty"`
-	PartitionsWithoutLag int   `json:"partitions_without_lag,omitempty"` // in the other topics
-	LagAt                int64 `json:"lag_at,omitempty"`                 // when the brokers reported it, in milliseconds
-	OldestWaitingMs      int64 `json:"oldest_waiting_ms,omitempty"`
+	TopicsWithoutLag     int `json:"topics_without_lag,omitempty"`
+	PartitionsWithoutLag int `json:"partitions_without_lag,omitempty"` // in the other topics
+	// when the brokers reported it, in milliseconds
+	LagAt           int64 `json:"lag_at,omitempty"`
+	OldestWaitingMs int64 `json:"oldest_waiting_ms,omitempty"`
 
 	DeadLetters *int64 `json:"dead_letters,omitempty"` // nil if that is not known
 	Since       int64  `json:"since,omitempty"`        // from when they are counted, in milliseconds
 	Incomplete  bool   `json:"incomplete,omitempty"`   // the page lacks events, so there may be more
 
 	LastDelivery int64 `json:"last_delivery,omitempty"` // in milliseconds
-	// BeginsLate says that the log has events from before Since that the checks would cover, and that the page has not read.
+	// BeginsLate says that the log has events from before Since that the checks would cover, and that the page has not
+	// read.
 	BeginsLate bool `json:"begins_late,omitempty"`
 }
 
-// summaryOf returns the summary of a group. It has only the name if the report does not know the group.
-func summaryOf(r *findings.Report, group string, incomplete bool) summaryView {
+// buildGroupSummary returns the summary of a group. It has only the name if the report does not know the group.
+func buildGroupSummary(r *findings.Report, group string, incomplete bool) summaryView {
 	topics := slices.DeleteFunc(slices.Clone(r.Topics), func(t findings.Topic) bool { return t.Group != group })
 	if len(topics) == 0 {
 		return summaryView{checksView: checksView{Group: group}}
 	}
-	v := summaryView{checksView: checksOf(topics), Ongoing: ongoingKinds(r, group)}
+
+	v := summaryView{checksView: summarizeGroupChecks(topics), Ongoing: ongoingKinds(r, group)}
 	var lag, letters int64
 	for _, t := range topics {
 		letters += t.DeadLettered
@@ -48,12 +52,13 @@ func summaryOf(r *findings.Report, group string, incomplete bool) summaryView {
 			v.PartitionsWithoutLag += t.PartitionsWithoutLag
 		}
 	}
+
 	if v.TopicsWithoutLag < len(topics) {
 		v.Lag = &lag
 	}
 	if r.Lines > 0 {
 		v.DeadLetters = &letters
-		v.Since = countedSince(r).UnixMilli()
+		v.Since = totalsStartTime(r).UnixMilli()
 		v.Incomplete = incomplete
 	}
 	return v
@@ -73,8 +78,8 @@ func ongoingKinds(r *findings.Report, group string) map[findings.Question][]find
 	return kinds
 }
 
-// countedSince returns from when a report has the totals of its topics. A full window evicts them only in steps.
-func countedSince(r *findings.Report) time.Time {
+// totalsStartTime returns from when a report has the totals of its topics. A full window evicts them only in steps.
+func totalsStartTime(r *findings.Report) time.Time {
 	if r.To.Sub(r.From) < FindingsWindow {
 		return r.From
 	}

@@ -10,75 +10,89 @@ import (
 	"github.com/ackproxy/ackproxy/internal/util/micros"
 )
 
-// survey summarises all windows. It is made once a second for all viewers.
-type survey struct {
-	at     time.Time
-	late   map[string]int // windows with a lock that is about to expire, by group
-	groups []groupView
-	locks  []Note // locks that are about to expire
+// overview summarises all windows. It is made once a second for all viewers.
+type overview struct {
+	at              time.Time
+	expiringByGroup map[string]int // windows with a lock that is about to expire, by group
+	groups          []groupView
+	locks           []Note // locks that are about to expire
 }
 
-// surveyed returns the overview of the current second.
-func (m *model) surveyed(now time.Time) *survey {
-	if s := &m.survey; now.Sub(s.at) < 900*time.Millisecond {
+// cachedOverview returns the overview of the current second.
+func (m *model) cachedOverview(now time.Time) *overview {
+	if s := &m.overview; now.Sub(s.at) < 900*time.Millisecond {
 		return s
 	}
-	m.survey = survey{at: now, late: map[string]int{}}
+
+	m.overview = overview{at: now, expiringByGroup: map[string]int{}}
 	members := m.members.Values()
-	for _, by := range members {
-		by.holding = holding{}
+	for _, actor := range members {
+		actor.holding = holding{}
 	}
+
 	for _, w := range m.windows.Values() {
-		m.look(w)
-		if lateLock(w.ends, w.lock, now) {
-			m.survey.late[w.group]++
+		m.updateHoldings(w)
+		if isLockNearExpiry(w.firstLockExpiry, w.lockMs, now) {
+			m.overview.expiringByGroup[w.group]++
 		}
 	}
-	m.people(members, now)
-	return &m.survey
+
+	m.summarizeMembers(members, now)
+	return &m.overview
 }
 
-// look updates which members hold records of a window, and since when.
-func (m *model) look(w *window) {
-	w.ends = 0
-	w.since = 0
-	in := m.scope(w)
-	for i := range w.runs {
-		r := &w.runs[i]
-		if r.Result(in).State != story.Acquired {
+// updateHoldings updates which members hold records of a window, and since when.
+func (m *model) updateHoldings(w *window) {
+	w.firstLockExpiry = 0
+	w.oldestHeldSince = 0
+	scope := m.storyScope(w)
+	for i := range w.ranges {
+		r := &w.ranges[i]
+		if r.Result(scope).State != story.Acquired {
 			continue
 		}
-		r.to.held += r.records()
-		r.to.since = ledger.Earliest(r.to.since, r.Since)
-		w.since = ledger.Earliest(w.since, r.Since)
+
+		r.holder.held += r.recordCount()
+		r.holder.since = ledger.Earliest(r.holder.since, r.Since)
+		w.oldestHeldSince = ledger.Earliest(w.oldestHeldSince, r.Since)
+
 		if r.Until == 0 {
 			continue
 		}
-		if w.ends == 0 || r.Until < w.ends {
-			w.ends = r.Until
+		if w.firstLockExpiry == 0 || r.Until < w.firstLockExpiry {
+			w.firstLockExpiry = r.Until
 		}
-		if h := &r.to.holding; h.first == 0 || r.Until < h.first {
-			h.first, h.lock, h.in, h.at = r.Until, w.lock, w, r.first
+		if h := &r.holder.holding; h.firstLockExpiry == 0 || r.Until < h.firstLockExpiry {
+			h.firstLockExpiry, h.lockMs, h.lockWindow, h.lockOffset = r.Until, w.lockMs, w, r.first
 		}
 	}
 }
 
-// lateLock reports whether four fifths of a lock have passed.
-func lateLock(ends micros.Time, lock int64, now time.Time) bool {
-	return ends > 0 && ends.UnixMilli()-now.UnixMilli() < lock/5
+// isLockNearExpiry reports whether four fifths of a lock have passed.
+func isLockNearExpiry(ends micros.Time, lockMs int64, now time.Time) bool {
+	return ends > 0 && ends.UnixMilli()-now.UnixMilli() < lockMs/5
 }
 
-// people summarises members and groups.
-func (m *model) people(members []*member, now time.Time) {
-	members = slices.DeleteFunc(members, func(by *member) bool { return !m.isPresent(by, now) })
-	m.survey.groups = m.groupViews(members, now)
-	for _, by := range members {
-		if lateLock(by.first, by.lock, now) {
-			partition := by.in.partition
-			offset := by.at
-			m.survey.locks = append(m.survey.locks, Note{Kind: "lock_ending", Client: by.client, Records: by.held, Until: by.first.UnixMilli(),
-				Group: by.group, Topic: by.in.topic, Partition: &partition, Offset: &offset})
+// summarizeMembers summarises members and groups.
+func (m *model) summarizeMembers(members []*member, now time.Time) {
+	members = slices.DeleteFunc(members, func(actor *member) bool { return !m.isPresent(actor, now) })
+	m.overview.groups = m.groupViews(members, now)
+	for _, actor := range members {
+		if isLockNearExpiry(actor.firstLockExpiry, actor.lockMs, now) {
+			partition := actor.lockWindow.partition
+			offset := actor.lockOffset
+			m.overview.locks = append(m.overview.locks, Note{
+				Kind:      "lock_ending",
+				Client:    actor.client,
+				Records:   actor.held,
+				Until:     actor.firstLockExpiry.UnixMilli(),
+				Group:     actor.group,
+				Topic:     actor.lockWindow.topic,
+				Partition: &partition,
+				Offset:    &offset,
+			})
 		}
 	}
-	slices.SortFunc(m.survey.locks, func(a, b Note) int { return cmp.Compare(a.Until, b.Until) })
+
+	slices.SortFunc(m.overview.locks, func(a, b Note) int { return cmp.Compare(a.Until, b.Until) })
 }

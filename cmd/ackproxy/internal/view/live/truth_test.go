@@ -26,6 +26,7 @@ func (d *diary) add(e *story.Event) {
 	if e.At().After(d.end) {
 		d.end = e.At()
 	}
+
 	key := windowKey{e.Target.Group, e.Target.TopicID, e.Target.Partition}
 	if e.Target.TopicID == "" {
 		d.control = append(d.control, e)
@@ -34,6 +35,7 @@ func (d *diary) add(e *story.Event) {
 	if d.of[key] == nil {
 		d.of[key] = map[int64][]*story.Event{}
 	}
+
 	note := func(first, last event.Offset) {
 		for o := int64(first); o <= int64(last); o++ {
 			if known := d.of[key][o]; len(known) == 0 || known[len(known)-1] != e {
@@ -41,10 +43,12 @@ func (d *diary) add(e *story.Event) {
 			}
 		}
 	}
+
 	for _, r := range e.Lease.Ranges {
 		d.highest = max(d.highest, r.Count)
 		note(r.First, r.Last)
 	}
+
 	for _, r := range e.Ack.Asked {
 		note(r.First, r.Last)
 	}
@@ -60,21 +64,28 @@ func (d *diary) compare(t *testing.T, m *model, all bool) map[story.State]int {
 		if !ok {
 			t.Fatalf("there is no window for %v", key)
 		}
+
 		shown := map[int64]story.State{}
-		for i := range w.runs {
-			for o := w.runs[i].first; o <= w.runs[i].last; o++ {
-				shown[o] = w.runs[i].Result(m.scope(w)).State
+		for i := range w.ranges {
+			for o := w.ranges[i].first; o <= w.ranges[i].last; o++ {
+				shown[o] = w.ranges[i].Result(m.storyScope(w)).State
 			}
 		}
+
 		for offset, events := range records {
-			forgotten := len(w.runs) == 0 || offset < w.runs[0].first
+			forgotten := len(w.ranges) == 0 || offset < w.ranges[0].first
 			if forgotten && !all {
 				continue
 			}
-			told := story.Build(offset, slices.Concat(events, d.control), story.Log{End: d.end, HighestCounts: map[string]int{key.group: d.highest}})
+
+			told := story.Build(offset, slices.Concat(events, d.control), story.Log{
+				End:           d.end,
+				HighestCounts: map[string]int{key.group: d.highest},
+			})
 			if len(told) != 1 {
 				t.Fatalf("%d stories of %v/%d", len(told), key, offset)
 			}
+
 			state, ok := shown[offset]
 			if forgotten && told[0].State.Settled() {
 				continue
@@ -85,6 +96,7 @@ func (d *diary) compare(t *testing.T, m *model, all bool) map[story.State]int {
 			states[state]++
 		}
 	}
+
 	return states
 }
 
@@ -134,30 +146,40 @@ func (b *broker) step() string {
 		b.owed = nil
 		return late()
 	}
+
 	first := b.rnd.IntN(len(b.records))
 	r := b.records[first]
 	last := first
 	for last+1 < len(b.records) && b.records[last+1] == r && last < first+9 {
 		last++
 	}
+
 	set := func(to held) {
 		for i := first; i <= last; i++ {
 			b.records[i] = to
 		}
 	}
-	had := fmt.Sprintf(`{"first":%d,"last":%d,"count":%d,"acquired":%q,"held_ms":1,"lock_ms":30000}`, first, last, r.count, stamp(r.at))
+
+	had := fmt.Sprintf(`{"first":%d,"last":%d,"count":%d,"acquired":%q,"held_ms":1,"lock_ms":30000}`, first, last,
+		r.count, stamp(r.at))
 	switch by := fmt.Sprintf("m-%d", b.rnd.IntN(3)); {
 	case r.over:
 		return ""
-	case r.by != "" && r.count < 5 && b.now.Sub(r.at) > 30*time.Second && b.rnd.IntN(2) == 0: // the next member receives them before the end of the lock is noticed
+	case r.by != "" && r.count < 5 && b.now.Sub(r.at) > 30*time.Second && b.rnd.IntN(2) == 0:
+		// the next member receives them before the end of the lock is noticed
 		b.owed = func() string {
-			return b.event("share.lease_lapsed", r.by, fmt.Sprintf(`"lease":{"ranges":[%s],"reason":"lock_timeout"}`, had))
+			return b.event("share.lease_lapsed",
+				r.by, fmt.Sprintf(`"lease":{"ranges":[%s],"reason":"lock_timeout"}`, had))
 		}
 		set(held{by: by, count: r.count + 1, at: b.now})
-		return b.event("share.acquire", by, fmt.Sprintf(`"lease":{"ranges":[{"first":%d,"last":%d,"count":%d}],"lock_timeout_ms":30000}`, first, last, r.count+1))
+		return b.event("share.acquire", by,
+			fmt.Sprintf(`"lease":{"ranges":[{"first":%d,"last":%d,"count":%d}],"lock_timeout_ms":30000}`, first,
+				last, r.count+1))
 	case r.by == "":
 		set(held{by: by, count: r.count + 1, at: b.now})
-		return b.event("share.acquire", by, fmt.Sprintf(`"lease":{"ranges":[{"first":%d,"last":%d,"count":%d}],"lock_timeout_ms":30000}`, first, last, r.count+1))
+		return b.event("share.acquire", by,
+			fmt.Sprintf(`"lease":{"ranges":[{"first":%d,"last":%d,"count":%d}],"lock_timeout_ms":30000}`, first,
+				last, r.count+1))
 	case b.now.Sub(r.at) > 30*time.Second, b.rnd.IntN(8) == 0:
 		typ, reason := "share.lease_lapsed", "lock_timeout"
 		if b.now.Sub(r.at) <= 30*time.Second {
@@ -170,13 +192,16 @@ func (b *broker) step() string {
 		return b.event(typ, r.by, fmt.Sprintf(`"lease":{"ranges":[%s],"reason":%q}`, had, reason))
 	case by != r.by && b.rnd.IntN(2) == 0: // a member that does not hold them
 		return b.ack(by, first, last, "accept", "", []string{
-			`{"state":"refused","error_code":121,"error_name":"INVALID_RECORD_STATE"},"anomalies":["ack_not_held"]`, `{"state":"unknown"},"anomalies":["ack_not_held"]`}[b.rnd.IntN(2)])
+			`{"state":"refused","error_code":121,"error_name":"INVALID_RECORD_STATE"},"anomalies":["ack_not_held"]`,
+			`{"state":"unknown"},"anomalies":["ack_not_held"]`}[b.rnd.IntN(2)])
 	}
+
 	kind := []string{"accept", "release", "reject", "renew"}[b.rnd.IntN(4)]
 	verdict := []string{"accepted", "accepted", "accepted", "refused", "unknown", "not_sent"}[b.rnd.IntN(6)]
 	if verdict == "accepted" && kind != "renew" {
 		set(held{count: r.count, over: kind != "release"})
 	}
+
 	letter := ""
 	if kind == "reject" && verdict != "not_sent" && b.rnd.IntN(2) == 0 {
 		letter = `,"policy":[{"action":"pass","reason":"dead letters: 1 produced"}]`
@@ -189,8 +214,9 @@ func (b *broker) ack(by string, first, last int, kind, had, verdict string) stri
 	if strings.Contains(verdict, "not_sent") {
 		forwarded = "[]"
 	}
-	return b.event("share.ack", by, fmt.Sprintf(`"ack":{"asked":[{"first":%d,"last":%d,"type":%q}],"forwarded":%s,"delivery":[%s],"lock_timeout_ms":30000},"verdict":%s`,
-		first, last, kind, forwarded, had, verdict))
+	return b.event("share.ack", by,
+		fmt.Sprintf(`"ack":{"asked":[{"first":%d,"last":%d,"type":%q}],"forwarded":%s,"delivery":[%s],"lock_timeout_ms":30000},"verdict":%s`,
+			first, last, kind, forwarded, had, verdict))
 }
 
 // TestPageAgreesWithExplain generates all kinds of events in any order, and compares the page with the stories after
@@ -198,7 +224,12 @@ func (b *broker) ack(by string, first, last int, kind, had, verdict string) stri
 func TestPageAgreesWithExplain(t *testing.T) {
 	seen := map[story.State]int{}
 	for seed := range uint64(testenv.Rounds(100, 12)) {
-		b := broker{gaps: seed%4 == 0, rnd: rand.New(rand.NewPCG(seed, 2)), now: time.Date(2026, 1, 15, 9, 0, 0, 0, time.UTC)}
+		b := broker{
+			gaps: seed%4 == 0,
+			rnd:  rand.New(rand.NewPCG(seed, 2)),
+			now:  time.Date(2026, 1, 15, 9, 0, 0, 0, time.UTC),
+		}
+
 		m, d := newModel(), diary{of: map[windowKey]map[int64][]*story.Event{}}
 		var log []string
 		for range 150 {
@@ -206,22 +237,27 @@ func TestPageAgreesWithExplain(t *testing.T) {
 			if line == "" {
 				continue
 			}
+
 			log = append(log, line)
 			e, err := story.Parse([]byte(line))
 			if err != nil {
 				t.Fatal(err)
 			}
-			m.add(e)
+
+			m.addEvent(e)
 			d.add(e)
 			for s, n := range d.compare(t, m, true) {
 				seen[s] += n
 			}
+
 			if t.Failed() {
 				t.Fatalf("seed %d:\n%s", seed, strings.Join(log, "\n"))
 			}
 		}
 	}
-	for _, s := range []story.State{story.Acquired, story.Accepted, story.Released, story.Lapsed, story.Rejected, story.DeadLettered, story.Archived, story.Unknown} {
+
+	for _, s := range []story.State{story.Acquired, story.Accepted, story.Released, story.Lapsed, story.Rejected,
+		story.DeadLettered, story.Archived, story.Unknown} {
 		if seen[s] == 0 {
 			t.Errorf("no record was ever %s: %v", s, seen)
 		}
@@ -237,17 +273,19 @@ func TestLateAcknowledgement(t *testing.T) {
 		{"share.acquire", "a", `"lease":{"ranges":[{"first":5,"last":5,"count":1}],"lock_timeout_ms":3000}`},
 		{"share.acquire", "b", `"lease":{"ranges":[{"first":5,"last":5,"count":2}],"lock_timeout_ms":3000}`},
 		{"share.presumed_archived", "b", `"lease":{"ranges":[{"first":5,"last":5,"count":2}],"reason":"lock_timeout"}`},
-		{"share.ack", "a", `"ack":{"delivery":[{"first":5,"last":5,"count":1,"acquired":"` + acquired + `"}],"asked":[{"first":5,"last":5,"type":"accept"}],` +
+		{"share.ack", "a", `"ack":{"delivery":[{"first":5,"last":5,"count":1,"acquired":"` + acquired +
+			`"}],"asked":[{"first":5,"last":5,"type":"accept"}],` +
 			`"forwarded":"same"},"verdict":{"state":"accepted"}`},
 	} {
 		e, err := story.Parse([]byte(b.event(event[0], event[1], event[2])))
 		if err != nil {
 			t.Fatal(err)
 		}
-		m.add(e)
+		m.addEvent(e)
 		d.add(e)
 		b.now = b.now.Add(4 * time.Second)
 	}
+
 	if got := d.compare(t, m, true); got[story.Archived] != 1 {
 		t.Errorf("states on the page: got %v, want one archived record", got)
 	}
@@ -262,7 +300,8 @@ func CompareWithExplain(t *testing.T, lines *bytes.Buffer) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		m.add(e)
+
+		m.addEvent(e)
 		d.add(e)
 		if n++; n%500 == 0 {
 			for s, n := range d.compare(t, m, false) {
@@ -273,6 +312,7 @@ func CompareWithExplain(t *testing.T, lines *bytes.Buffer) {
 			t.FailNow()
 		}
 	}
+
 	d.compare(t, m, true)
 	for _, s := range []story.State{story.Acquired, story.Accepted, story.Released, story.DeadLettered} {
 		if states[s] == 0 {

@@ -27,13 +27,13 @@ type query struct {
 // viewer is one viewer of a feed.
 type viewer struct {
 	query
-	feed   *feed
-	shown  []*window
-	fits   int // number of windows that match the filter
-	of     int // number of windows when these were chosen
-	second int64
-	opened int64                      // change counter of the open window when it was sent last
-	sent   map[string]json.RawMessage // latest sent version of each part
+	feed              *feed
+	shown             []*window
+	matchingWindows   int // number of windows that match the filter
+	totalWindows      int // number of windows when these were chosen
+	second            int64
+	sentWindowVersion int64                      // change counter of the open window when it was sent last
+	sent              map[string]json.RawMessage // latest sent version of each part
 }
 
 type windowsView struct {
@@ -59,112 +59,147 @@ type windowView struct {
 	Proxies   map[int]string `json:"proxies,omitempty"` // of the members, if there are several
 	Lag       *int64         `json:"lag,omitempty"`
 	Blocked   bool           `json:"blocked,omitempty"`
-	Runs      runsView       `json:"runs"`
+	Runs      rangesView     `json:"runs"`
 }
 
-// runsView encodes ranges as short arrays: first offset, last offset, state, delivery count. Held ranges also have the number of the member and the end of the lock. Others may have two zeros there, followed by the assumed delivery limit and by whether the dead letter lacks its payload. If a held range's lock does not have the usual duration, as after a Renew, the time of its delivery comes last, at index 8.
-type runsView struct {
-	runs []run
-	in   *story.Scope
-	lock int64 // usual duration of a lock, in milliseconds
+// rangesView encodes ranges as short arrays: first offset, last offset, state, delivery count. Held ranges also have
+// the number of the member and the end of the lock. Others may have two zeros there, followed by the assumed delivery
+// limit and by whether the dead letter lacks its payload. If a held range's lock does not have the usual duration, as
+// after a Renew, the time of its delivery comes last, at index 8.
+type rangesView struct {
+	ranges []deliveryRange
+	scope  *story.Scope
+	lockMs int64 // usual duration of a lock, in milliseconds
 }
 
 // MarshalJSON implements json.Marshaler.
-func (v runsView) MarshalJSON() ([]byte, error) {
-	b := append(make([]byte, 0, 2+60*len(v.runs)), '[')
-	for i := 0; i < len(v.runs); i++ {
-		r := &v.runs[i]
-		result := r.Result(v.in)
+func (v rangesView) MarshalJSON() ([]byte, error) {
+	b := append(make([]byte, 0, 2+60*len(v.ranges)), '[')
+	for i := 0; i < len(v.ranges); i++ {
+		r := &v.ranges[i]
+		result := r.Result(v.scope)
 		last := r.last
 		state := result.State
+
 		if i > 0 {
 			b = append(b, ',')
-			if before := v.runs[i-1].last + 1; before < r.first { // no remembered event mentions the offsets in between
+			// no remembered event mentions the offsets in between
+			if before := v.ranges[i-1].last + 1; before < r.first {
 				b = fmt.Appendf(b, `[%d,%d,"unknown",0],`, before, r.first-1)
 			}
 		}
-		for ; state != "acquired" && i+1 < len(v.runs) && v.runs[i+1].alike(last, r, result, v.in); i++ {
-			last = v.runs[i+1].last
+
+		for ; state != "acquired" && i+1 < len(v.ranges) &&
+			v.ranges[i+1].canMergeInView(last, r, result, v.scope); i++ {
+			last = v.ranges[i+1].last
 		}
+
 		b = append(strconv.AppendInt(append(b, '['), r.first, 10), ',')
 		b = append(strconv.AppendInt(b, last, 10), `,"`...)
 		b = append(append(b, state...), `",`...)
 		b = strconv.AppendInt(b, int64(r.Count), 10)
 		if state == "acquired" {
-			b = append(strconv.AppendInt(append(b, ','), int64(r.to.n), 10), ',')
+			b = append(strconv.AppendInt(append(b, ','), int64(r.holder.number), 10), ',')
 			b = strconv.AppendInt(b, r.Until.UnixMilli(), 10)
-			if r.Since > 0 && r.Until.Sub(r.Since).Milliseconds() != v.lock {
+			if r.Since > 0 && r.Until.Sub(r.Since).Milliseconds() != v.lockMs {
 				b = fmt.Appendf(b, ",0,false,%d", r.Since.UnixMilli())
 			}
 		} else if result.AssumedLimit > 0 || r.LacksPayload() {
 			b = fmt.Appendf(b, ",0,0,%d,%t", result.AssumedLimit, r.LacksPayload())
 		}
+
 		b = append(b, ']')
 	}
+
 	return append(b, ']'), nil
 }
 
-// alike reports whether a range continues another one and looks the same.
-func (r *run) alike(last int64, other *run, result story.Result, in *story.Scope) bool {
-	return r.first == last+1 && r.Count == other.Count && r.LacksPayload() == other.LacksPayload() && r.Result(in) == result
+// canMergeInView reports whether a range continues another one and looks the same.
+func (r *deliveryRange) canMergeInView(last int64, other *deliveryRange, result story.Result, scope *story.Scope) bool {
+	return r.first == last+1 && r.Count == other.Count && r.LacksPayload() == other.LacksPayload() &&
+		r.Result(scope) == result
 }
 
 func (m *model) windowView(w *window, now time.Time) windowView {
-	in := m.scope(w)
-	start, end := w.bounds(in)
+	scope := m.storyScope(w)
+	start, end := w.unsettledBounds(scope)
 	sum := w.recent.sum(now)
-	v := windowView{ID: w.id, Group: w.group, Topic: w.topic, Partition: w.partition, Start: start, End: end, Lock: w.lock,
-		Lapsed: sum.Lapsed, Refused: sum.Refused, Again: sum.Again, Members: map[int]string{}, Proxies: map[int]string{}, Runs: runsView{w.runs, in, w.lock}}
-	v.Blocked = m.analysis.blocks(w)
+	v := windowView{
+		ID:        w.id,
+		Group:     w.group,
+		Topic:     w.topic,
+		Partition: w.partition,
+		Start:     start,
+		End:       end,
+		Lock:      w.lockMs,
+		Lapsed:    sum.Lapsed,
+		Refused:   sum.Refused,
+		Again:     sum.Again,
+		Members:   map[int]string{},
+		Proxies:   map[int]string{},
+		Runs: rangesView{
+			ranges: w.ranges,
+			scope:  scope,
+			lockMs: w.lockMs,
+		},
+	}
+
+	v.Blocked = m.analysis.isWindowBlocked(w)
 	if m.brokers != nil {
 		if told := m.brokers().Partition(w.group, w.topicID, w.partition); told != nil {
 			v.Lag = told.Lag
 		}
 	}
-	for i := range w.runs {
-		r := &w.runs[i]
-		switch state := r.Result(in).State; {
+
+	for i := range w.ranges {
+		r := &w.ranges[i]
+		switch state := r.Result(scope).State; {
 		case state == story.Acquired:
-			v.Members[r.to.n] = r.to.client
-			if m.fleet {
-				v.Proxies[r.to.n] = r.to.proxy
+			v.Members[r.holder.number] = r.holder.client
+			if m.hasSeveralProxies {
+				v.Proxies[r.holder.number] = r.holder.proxy
 			}
-			v.InFlight += r.records()
+			v.InFlight += r.recordCount()
 		case state.Waiting():
-			v.InFlight += r.records()
+			v.InFlight += r.recordCount()
 		}
 	}
+
 	return v
 }
 
-// next returns the changed parts for the viewer. The first call returns all parts.
-func (v *viewer) next(now time.Time, cfg *Config) ([]byte, error) {
+// nextUpdate returns the changed parts for the viewer. The first call returns all parts.
+func (v *viewer) nextUpdate(now time.Time, cfg *Config) ([]byte, error) {
 	parts := map[string]any{"time": now.UnixMilli()}
 	v.feed.mu.Lock()
 	defer v.feed.mu.Unlock()
+
 	m := v.feed.model
-	if err := v.part(parts, "behind", v.feed.behind(now)); err != nil {
+	if err := v.addPartIfChanged(parts, "behind", v.feed.secondsBehindLog(now)); err != nil {
 		return nil, err
 	}
-	if w := v.find(m); w != nil && (w.changed != v.opened || now.Unix() != v.second) { // gaps and time change states, too
-		v.opened = w.changed
-		if err := v.part(parts, "open", m.windowView(w, now)); err != nil {
+
+	// gaps and time change states, too
+	if w := v.findOpenWindow(m); w != nil && (w.version != v.sentWindowVersion || now.Unix() != v.second) {
+		v.sentWindowVersion = w.version
+		if err := v.addPartIfChanged(parts, "open", m.windowView(w, now)); err != nil {
 			return nil, err
 		}
 	}
+
 	if second := now.Unix(); second != v.second {
 		v.second = second
-		if err := v.slow(parts, m, now, cfg); err != nil {
+		if err := v.addPerSecondParts(parts, m, now, cfg); err != nil {
 			return nil, err
 		}
 	}
 	return json.Marshal(parts)
 }
 
-// behind returns by how many seconds the model lags behind the log, or 0 if it keeps up.
-func (f *feed) behind(now time.Time) int64 {
-	lag := now.Sub(f.model.end.Std())
-	if f.model.end == 0 {
+// secondsBehindLog returns by how many seconds the model lags behind the log, or 0 if it keeps up.
+func (f *feed) secondsBehindLog(now time.Time) int64 {
+	lag := now.Sub(f.model.lastEventAt.Std())
+	if f.model.lastEventAt == 0 {
 		lag = now.Sub(f.behindSince)
 	}
 	if f.behindSince.IsZero() || now.Sub(f.behindSince) < backlogWait {
@@ -173,108 +208,133 @@ func (f *feed) behind(now time.Time) int64 {
 	return max(1, int64(lag.Seconds()))
 }
 
-// slow adds the parts that change once a second.
-func (v *viewer) slow(parts map[string]any, m *model, now time.Time, cfg *Config) error {
-	if cfg.Lacks != nil {
-		m.setLacks(cfg.Lacks())
+// addPerSecondParts adds the parts that change once a second.
+func (v *viewer) addPerSecondParts(parts map[string]any, m *model, now time.Time, cfg *Config) error {
+	if cfg.ExternalGaps != nil {
+		m.setExternalGaps(cfg.ExternalGaps())
 	}
-	s := m.surveyed(now)
-	report := v.feed.report(now, cfg) // before the windows are chosen, which they affect
-	if v.shown == nil || len(v.shown) < v.size && m.windows.Len() != v.of {
-		v.choose(m, now)
+
+	s := m.cachedOverview(now)
+	report := v.feed.cachedReport(now, cfg) // before the windows are chosen, which they affect
+	if v.shown == nil || (len(v.shown) < v.size && m.windows.Len() != v.totalWindows) {
+		v.selectWindows(m, now)
 	}
-	rows := windowsView{Total: m.windows.Len(), Matching: v.fits, Rows: []windowView{}}
-	for group, late := range s.late {
-		if !v.hides(group) {
+
+	rows := windowsView{Total: m.windows.Len(), Matching: v.matchingWindows, Rows: []windowView{}}
+	for group, late := range s.expiringByGroup {
+		if !v.hidesGroup(group) {
 			rows.Late += late
 		}
 	}
+
 	for _, w := range v.shown {
 		rows.Rows = append(rows.Rows, m.windowView(w, now))
 	}
-	given := cfg.notes()
+
+	given := cfg.externalNotes()
 	if !slices.ContainsFunc(given, func(n Note) bool { return n.Kind == event.KindChaosArmed }) {
 		given = append(m.chaosNotes(now), given...)
 	}
-	locks := slices.DeleteFunc(slices.Clone(s.locks), func(n Note) bool { return v.hides(n.Group) })
-	notes := slices.Concat(m.analysis.limitNotes(&v.query), m.analysis.injectionNotes(&v.query), m.analysis.findingNotes(&v.query, cfg.Target),
-		m.analysis.spoolNotes(&v.query), locks[:min(2, len(locks))], given, m.notes.latest(now), m.lagNotes(cfg), m.analysis.ruleNotes(&v.query))
-	notes = slices.DeleteFunc(notes, func(n Note) bool { return n.Group != "" && v.hides(n.Group) })
+
+	locks := slices.DeleteFunc(slices.Clone(s.locks), func(n Note) bool { return v.hidesGroup(n.Group) })
+	notes := slices.Concat(m.analysis.limitNotes(&v.query), m.analysis.injectedFaultNotes(&v.query),
+		m.analysis.findingNotes(&v.query, cfg.Target),
+		m.analysis.spoolNotes(&v.query), locks[:min(2, len(locks))], given, m.notes.pruneAndList(now),
+		m.lagErrorNotes(cfg), m.analysis.ruleNotes(&v.query))
+
+	notes = slices.DeleteFunc(notes, func(n Note) bool { return n.Group != "" && v.hidesGroup(n.Group) })
 	for i := range notes {
 		for _, text := range []*string{&notes[i].Text, &notes[i].Lead, &notes[i].Advice, &notes[i].Explanation} {
 			*text = suggest.InText(*text)
 		}
 	}
-	visible := survey{groups: slices.DeleteFunc(slices.Clone(s.groups), func(g groupView) bool { return v.hides(g.Group) })}
-	groups := visible.groupsFor(v.filter, m.analysis.troubled...)
-	topics := slices.DeleteFunc(slices.Clone(report.Topics), func(t findings.Topic) bool { return v.hides(t.Group) })
-	proxies := cfg.roster()
+
+	visible := overview{
+		groups: slices.DeleteFunc(slices.Clone(s.groups), func(g groupView) bool { return v.hidesGroup(g.Group) }),
+	}
+	groups := visible.filterGroups(v.filter, m.analysis.troubled...)
+	topics := slices.DeleteFunc(slices.Clone(report.Topics), func(t findings.Topic) bool {
+		return v.hidesGroup(t.Group)
+	})
+	proxies := cfg.rosterOrEmpty()
 	about := cfg.About()
 	about.Program = string(cfg.Target.Program)
 	about.LacksFile = cfg.Sink != "" && !slices.Contains(cfg.Target.Flags, "--rules")
-	summary := summaryOf(report, v.group, v.feed.unread(now, cfg) != "")
-	summary.BeginsLate = summary.Since > 0 && m.analysis.beginsLate(report, now)
-	if summary.Lag != nil && !m.analysis.asked.IsZero() {
-		summary.LagAt = m.analysis.asked.UnixMilli()
+	summary := buildGroupSummary(report, v.group, v.feed.unreadEventsWarning(now, cfg) != "")
+	summary.BeginsLate = summary.Since > 0 && m.analysis.missesWindowStart(report, now)
+
+	if summary.Lag != nil && !m.analysis.brokersQueriedAt.IsZero() {
+		summary.LagAt = m.analysis.brokersQueriedAt.UnixMilli()
 	}
+
 	for name, part := range map[string]any{
-		"proxy": about, "windows": rows, "groups": groups, "checks": checksFor(topics, groups, v.filter), "series": m.analysis.seriesOf(v.groupOfSeries(m)),
-		"triage": append([]triage.Group{}, m.analysis.troubled...), "attention": append([]Note{}, notes...), "rates": v.rates(m, now),
-		"proxies": proxiesViewOf(proxies, v.group), "rules": m.rulesView(&proxies, v.group), "directory": m.directory(s, &v.query),
-		"summary": summary,
+		"proxy":     about,
+		"windows":   rows,
+		"groups":    groups,
+		"checks":    visibleGroupChecks(topics, groups, v.filter),
+		"series":    m.analysis.groupTimeline(v.timelineGroup(m)),
+		"triage":    append([]triage.Group{}, m.analysis.troubled...),
+		"attention": append([]Note{}, notes...),
+		"rates":     v.selectedGroupRates(m, now),
+		"proxies":   buildProxiesView(proxies, v.group),
+		"rules":     m.rulesView(&proxies, v.group),
+		"directory": m.buildGroupDirectory(s, &v.query),
+		"summary":   summary,
 	} {
-		if err := v.part(parts, name, part); err != nil {
+		if err := v.addPartIfChanged(parts, name, part); err != nil {
 			return err
 		}
 	}
+
 	return nil
 }
 
-func (q *query) hides(group string) bool { return q.group != "" && group != q.group }
+func (q *query) hidesGroup(group string) bool { return q.group != "" && group != q.group }
 
-// groupOfSeries returns the chosen group, or else the most urgent one, or that of the open window.
-func (v *viewer) groupOfSeries(m *model) string {
+// timelineGroup returns the chosen group, or else the most urgent one, or that of the open window.
+func (v *viewer) timelineGroup(m *model) string {
 	if chosen := cmp.Or(v.group, v.filter); v.group != "" || m.analysis.hasGroup(chosen) {
 		return chosen
 	}
 	if len(m.analysis.troubled) > 0 {
 		return m.analysis.troubled[0].Group
 	}
-	if w := v.find(m); w != nil {
+	if w := v.findOpenWindow(m); w != nil {
 		return w.group
 	}
 	return ""
 }
 
-// rates returns the rates of the selected group. Those of all groups must not pass for the rates of an idle one.
-func (v *viewer) rates(m *model, now time.Time) *ratesView {
-	if v.group == "" || m.groups.Contains(v.group) {
+// selectedGroupRates returns the rates of the selected group. Those of all groups must not pass for the rates of an
+// idle one.
+func (v *viewer) selectedGroupRates(m *model, now time.Time) *ratesView {
+	if v.group == "" || m.groupRates.Contains(v.group) {
 		return m.ratesView(cmp.Or(v.group, v.filter), now)
 	}
-	idle := newRates().view(now)
+	idle := newRates().buildView(now)
 	idle.Group = v.group
 	return idle
 }
 
 // ratesView returns the rates of the chosen group, or of all groups.
 func (m *model) ratesView(group string, now time.Time) *ratesView {
-	if of, ok := m.groups.Peek(group); ok {
-		v := of.view(now)
+	if of, ok := m.groupRates.Peek(group); ok {
+		v := of.buildView(now)
 		v.Group = group
 		return v
 	}
-	return m.rates.view(now)
+	return m.rates.buildView(now)
 }
 
-func (c *Config) notes() []Note {
+func (c *Config) externalNotes() []Note {
 	if c.Notes == nil {
 		return nil
 	}
 	return c.Notes()
 }
 
-// part adds a part if it has changed.
-func (v *viewer) part(parts map[string]any, name string, part any) error {
+// addPartIfChanged adds a part if it has changed.
+func (v *viewer) addPartIfChanged(parts map[string]any, name string, part any) error {
 	b, err := json.Marshal(part)
 	if err == nil && string(b) != string(v.sent[name]) {
 		v.sent[name], parts[name] = b, json.RawMessage(b)
@@ -282,15 +342,17 @@ func (v *viewer) part(parts map[string]any, name string, part any) error {
 	return err
 }
 
-// find returns the open window.
-func (v *viewer) find(m *model) *window {
+// findOpenWindow returns the open window.
+func (v *viewer) findOpenWindow(m *model) *window {
 	if v.open == "" {
 		return nil
 	}
+
 	byID := func(w *window) bool { return w.id == v.open }
 	if i := slices.IndexFunc(v.shown, byID); i >= 0 {
 		return v.shown[i]
 	}
+
 	all := m.windows.Values()
 	if i := slices.IndexFunc(all, byID); i >= 0 {
 		return all[i]
@@ -298,52 +360,60 @@ func (v *viewer) find(m *model) *window {
 	return nil
 }
 
-// choose selects the windows to show. The selection stays until the viewer asks again, so that no row moves under the
-// mouse.
-func (v *viewer) choose(m *model, now time.Time) {
+// selectWindows selects the windows to show. The selection stays until the viewer asks again, so that no row moves
+// under the mouse.
+func (v *viewer) selectWindows(m *model, now time.Time) {
 	type scored struct {
 		w     *window
 		score float64
 	}
+
 	var all []scored
 	find := strings.ToLower(v.filter)
 	for _, w := range m.windows.Values() {
-		if !v.hides(w.group) && w.matches(find, m.scope(w)) {
-			all = append(all, scored{w, w.score(v.sort, now, m.analysis.blocks(w))})
+		if !v.hidesGroup(w.group) && w.matchesSearch(find, m.storyScope(w)) {
+			all = append(all, scored{w: w, score: w.sortScore(v.sort, now, m.analysis.isWindowBlocked(w))})
 		}
 	}
-	slices.SortFunc(all, func(a, b scored) int { return cmp.Or(cmp.Compare(b.score, a.score), strings.Compare(a.w.id, b.w.id)) })
-	v.fits, v.of, v.shown = len(all), m.windows.Len(), []*window{}
+
+	slices.SortFunc(all, func(a, b scored) int {
+		return cmp.Or(cmp.Compare(b.score, a.score), strings.Compare(a.w.id, b.w.id))
+	})
+
+	v.matchingWindows, v.totalWindows, v.shown = len(all), m.windows.Len(), []*window{}
 	from := min(v.page*v.size, len(all))
 	for _, s := range all[from:min(from+v.size, len(all))] {
 		v.shown = append(v.shown, s.w)
 	}
 }
 
-// matches reports whether the text is in the name of the group or topic, or in the name of a member that holds records
-// of the window.
-func (w *window) matches(text string, in *story.Scope) bool {
+// matchesSearch reports whether the text is in the name of the group or topic, or in the name of a member that holds
+// records of the window.
+func (w *window) matchesSearch(text string, scope *story.Scope) bool {
 	if text == "" || strings.Contains(strings.ToLower(w.id), text) {
 		return true
 	}
-	return slices.ContainsFunc(w.runs, func(r run) bool {
-		return r.Result(in).State == story.Acquired && namesMember(text, r.to.client, r.to.proxy, r.to.id)
+	return slices.ContainsFunc(w.ranges, func(r deliveryRange) bool {
+		return r.Result(scope).State == story.Acquired &&
+			searchMatchesMember(text, r.holder.client, r.holder.proxy, r.holder.id)
 	})
 }
 
-// score returns the sort value of a window. High values come first.
-func (w *window) score(by string, now time.Time, blocked bool) float64 {
+// sortScore returns the sort value of a window. High values come first.
+func (w *window) sortScore(sortKey string, now time.Time, blocked bool) float64 {
 	// part of the oldest lock that has passed
 	sum := w.recent.sum(now)
 	used := 0.0
-	if w.ends > 0 && w.lock > 0 {
-		used = 1 - float64(w.ends.UnixMilli()-now.UnixMilli())/float64(w.lock)
+	if w.firstLockExpiry > 0 && w.lockMs > 0 {
+		used = 1 - float64(w.firstLockExpiry.UnixMilli()-now.UnixMilli())/float64(w.lockMs)
 	}
+
 	age := int64(0) // of the oldest held record, in milliseconds
-	if w.since > 0 {
-		age = now.UnixMilli() - w.since.UnixMilli()
+	if w.oldestHeldSince > 0 {
+		age = now.UnixMilli() - w.oldestHeldSince.UnixMilli()
 	}
-	switch by {
+
+	switch sortKey {
 	case "oldest":
 		return float64(age)
 	case "lapsed":
@@ -353,15 +423,17 @@ func (w *window) score(by string, now time.Time, blocked bool) float64 {
 	case "again":
 		return float64(sum.Again)
 	}
+
 	if blocked {
 		return math.MaxFloat64
 	}
+
 	score := used + min(float64(sum.Lapsed), 9)/3 + float64(sum.Refused)/50 + float64(sum.Again)/1000
 	if used > 0.7 {
 		score += 5
 	}
-	if w.lock > 0 && age > w.lock { // the record was renewed, and may block the partition
-		score += min(float64(age)/float64(w.lock), 10)
+	if w.lockMs > 0 && age > w.lockMs { // the record was renewed, and may block the partition
+		score += min(float64(age)/float64(w.lockMs), 10)
 	}
 	return score
 }

@@ -1,4 +1,5 @@
-// Package proxies reads the status of proxies: from an admin port, from an audit topic, or from audit events. Start with FromPort.
+// Package proxies reads the status of proxies: from an admin port, from an audit topic, or from audit events. Start
+// with FromPort.
 package proxies
 
 import (
@@ -19,45 +20,53 @@ import (
 )
 
 const (
-	// answerTime limits the wait for an admin port. People ask when a proxy may hang.
-	answerTime = 30 * time.Second
-	maxAnswer  = 256 << 20
+	// responseTimeout limits the wait for an admin port. People ask when a proxy may hang.
+	responseTimeout  = 30 * time.Second
+	maxResponseBytes = 256 << 20
 )
 
 // ErrNoRoute means that something responds at an address, but does not know the path, as an older release.
 var ErrNoRoute = errors.New("no such path")
 
-// NoAnswer is the error if nothing responds at an address.
-type NoAnswer struct {
+// NoResponseError is the error if nothing responds at an address.
+type NoResponseError struct {
 	Address string
 	Err     error
 }
 
 // Error implements error.
-func (e *NoAnswer) Error() string {
+func (e *NoResponseError) Error() string {
 	return fmt.Sprintf("no ackproxy responds at %s: %v", e.Address, e.Err)
 }
 
-// FromTopic reads the heartbeats and statuses of the last period. The error is kafkalog.ErrNoIndex if there are none to read.
+// FromTopic reads the heartbeats and statuses of the last period. The error is kafkalog.ErrNoIndex if there are none to
+// read.
 func FromTopic(ctx context.Context, topic *kafkalog.Topic, period time.Duration) (roster.Roster, error) {
 	return new(Watcher).FromTopic(ctx, topic, period)
 }
 
 // Watcher asks one topic several times, and reads each entry only once. The zero value is ready.
 type Watcher struct {
-	runs roster.Runs
-	read kafkalog.LivenessScan
+	runs     roster.Runs
+	lastScan kafkalog.LivenessScan
 }
 
 // FromTopic is like the function. The period must not reach further back than the first.
 func (w *Watcher) FromTopic(ctx context.Context, topic *kafkalog.Topic, period time.Duration) (roster.Roster, error) {
-	signs, err := topic.ReadLivenessAfter(ctx, w.read, period, &w.runs)
+	signs, err := topic.ReadLivenessAfter(ctx, w.lastScan, period, &w.runs)
 	if err != nil {
 		*w = Watcher{}
 		return roster.Roster{}, err
 	}
-	w.read = signs
-	found := w.runs.Roster(roster.View{Now: signs.Now, Since: signs.Since, Basis: roster.FromHeartbeats, HeartbeatsIncomplete: signs.Offline != ""})
+
+	w.lastScan = signs
+	found := w.runs.Roster(roster.View{
+		Now:                  signs.Now,
+		Since:                signs.Since,
+		Basis:                roster.FromHeartbeats,
+		HeartbeatsIncomplete: signs.Offline != "",
+	})
+
 	found.AddUnread(append(slices.Clip(signs.Notes), signs.Offline)...)
 	return found, nil
 }
@@ -67,6 +76,7 @@ func FromLines(log source.Source, since time.Time) (roster.Roster, error) {
 	defer log.Close()
 	var runs roster.Runs
 	var damaged []string
+
 	err := source.Each(log, func(b source.Batch) error {
 		for line := range bytes.Lines(b.Lines) {
 			runs.AddLine(line)
@@ -79,19 +89,22 @@ func FromLines(log source.Source, since time.Time) (roster.Roster, error) {
 	if err != nil {
 		return roster.Roster{}, err
 	}
+
 	view := roster.View{Now: time.Now(), Since: since, Basis: roster.FromEvents}
 	if newest := runs.LatestSignOfLife(); since.IsZero() && !newest.IsZero() {
 		view.Since = newest.Add(-roster.DefaultRetention)
 		view.KeepsIdle = true
 	}
+
 	found := runs.Roster(view)
 	found.AddUnread(damaged...)
 	return found, nil
 }
 
-// FromPort asks the proxy or the fleet page with a base URL. An older release has no such path, but has its recent lines.
+// FromPort asks the proxy or the fleet page with a base URL. An older release has no such path, but has its recent
+// lines.
 func FromPort(ctx context.Context, base string, warn source.Warn) (found roster.Roster, err error) {
-	err = get(ctx, base+"/status", &found, func() bool { return found.Basis != "" })
+	err = getJSON(ctx, base+"/status", &found, func() bool { return found.Basis != "" })
 	if errors.Is(err, ErrNoRoute) {
 		return FromLines(source.Backlog(source.Admin(ctx, base, warn)), time.Time{})
 	}
@@ -100,18 +113,18 @@ func FromPort(ctx context.Context, base string, warn source.Warn) (found roster.
 
 // RuleFiles asks a proxy on this machine where its rules are. The response is only a claim.
 func RuleFiles(ctx context.Context, base string) (all []proxystatus.RuleFile, err error) {
-	err = get(ctx, base+"/rule-files", &all, func() bool { return all != nil })
+	err = getJSON(ctx, base+"/rule-files", &all, func() bool { return all != nil })
 	return all, err
 }
 
-// Ready returns nil if the proxy or the fleet page with a base URL says that it is ready.
-func Ready(ctx context.Context, base string) error { return checkHealth(ctx, base+"/readyz") }
+// CheckReady returns nil if the proxy or the fleet page with a base URL says that it is ready.
+func CheckReady(ctx context.Context, base string) error { return checkHealth(ctx, base+"/readyz") }
 
-// Alive is like CheckReady, but does not depend on the brokers.
-func Alive(ctx context.Context, base string) error { return checkHealth(ctx, base+"/livez") }
+// CheckAlive is like CheckReady, but does not depend on the brokers.
+func CheckAlive(ctx context.Context, base string) error { return checkHealth(ctx, base+"/livez") }
 
 func checkHealth(ctx context.Context, url string) error {
-	return getWith(ctx, url, func(body io.Reader) error {
+	return getAndReadBody(ctx, url, func(body io.Reader) error {
 		text, err := io.ReadAll(body)
 		if err == nil && string(text) != "ok\n" {
 			return errors.New("it has another text")
@@ -120,8 +133,8 @@ func checkHealth(ctx context.Context, url string) error {
 	})
 }
 
-func get(ctx context.Context, url string, into any, isComplete func() bool) error {
-	return getWith(ctx, url, func(body io.Reader) error {
+func getJSON(ctx context.Context, url string, into any, isComplete func() bool) error {
+	return getAndReadBody(ctx, url, func(body io.Reader) error {
 		err := json.NewDecoder(body).Decode(into)
 		if err == nil && !isComplete() {
 			return errors.New("it has other fields")
@@ -130,19 +143,22 @@ func get(ctx context.Context, url string, into any, isComplete func() bool) erro
 	})
 }
 
-// getWith gives the body of a successful response to read.
-func getWith(ctx context.Context, url string, read func(body io.Reader) error) error {
-	ctx, cancel := context.WithTimeout(ctx, answerTime)
+// getAndReadBody gives the body of a successful response to read.
+func getAndReadBody(ctx context.Context, url string, read func(body io.Reader) error) error {
+	ctx, cancel := context.WithTimeout(ctx, responseTimeout)
 	defer cancel()
+
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
 		return err
 	}
+
 	answer, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(request) // without a proxy from the environment
 	if err != nil {
-		return &NoAnswer{request.Host, err}
+		return &NoResponseError{Address: request.Host, Err: err}
 	}
 	defer answer.Body.Close()
+
 	if answer.StatusCode == http.StatusNotFound {
 		return ErrNoRoute
 	}
@@ -150,8 +166,9 @@ func getWith(ctx context.Context, url string, read func(body io.Reader) error) e
 		said, _ := io.ReadAll(io.LimitReader(answer.Body, 500)) // the status says enough without it
 		return fmt.Errorf("%s responds with %s: %s", request.Host, answer.Status, bytes.TrimSpace(said))
 	}
-	if err := read(io.LimitReader(answer.Body, maxAnswer)); err != nil {
+	if err := read(io.LimitReader(answer.Body, maxResponseBytes)); err != nil {
 		return fmt.Errorf("the response of %s is not an ackproxy status: %w (check --admin)", request.Host, err)
 	}
+
 	return nil
 }

@@ -1,4 +1,5 @@
-// Package remedy writes the commands that apply what a finding advises, for the report and the web UI. Start with Target.
+// Package remedy writes the commands that apply what a finding advises, for the report and the web UI. Start with
+// Target.
 package remedy
 
 import (
@@ -17,8 +18,8 @@ type Target struct {
 	Flags   []string
 }
 
-// Fix returns the command that applies the remedy of a finding, or nothing.
-func (t Target) Fix(f *findings.Finding) string {
+// FixCommand returns the command that applies the remedy of a finding, or nothing.
+func (t Target) FixCommand(f *findings.Finding) string {
 	r := f.Remedy
 	switch {
 	case r == nil:
@@ -26,11 +27,11 @@ func (t Target) Fix(f *findings.Finding) string {
 	case !r.Pause:
 		return t.Program.Command(slices.Concat([]string{"rules", "add"}, r.Rules, t.Flags)...)
 	}
-	return t.command([]string{"pause"}, f.Group, r.Pod)
+	return t.formatCommand([]string{"pause"}, f.Group, r.Pod)
 }
 
-// Needs says what is missing before the commands of a finding can work, or returns "".
-func Needs(f *findings.Finding) string {
+// MissingPrerequisite says what is missing before the commands of a finding can work, or returns "".
+func MissingPrerequisite(f *findings.Finding) string {
 	if len(f.NoRulesFile) == 0 {
 		return ""
 	}
@@ -38,21 +39,21 @@ func Needs(f *findings.Finding) string {
 		`. Write "rules: []" or the inline rules into a file, and restart with --rules FILE; a pod needs the annotation ackproxy.io/rules.`
 }
 
-// End returns the command that ends the rule of an active limit, or nothing.
-func (t Target) End(f *findings.Finding) string {
+// EndCommand returns the command that ends the rule of an active limit, or nothing.
+func (t Target) EndCommand(f *findings.Finding) string {
 	if _, byRule := f.Causes[event.ReasonRule]; f.Kind != findings.Limited || !f.Ongoing || !byRule {
 		return ""
 	}
 	switch f.LimitedBy {
 	case (&ruleedit.Pause{Group: f.Group}).Name():
-		return t.command([]string{"resume"}, f.Group, "")
+		return t.formatCommand([]string{"resume"}, f.Group, "")
 	case (&ruleedit.Pause{Group: f.Group, Pod: f.Proxy}).Name():
-		return t.command([]string{"resume"}, f.Group, f.Proxy)
+		return t.formatCommand([]string{"resume"}, f.Group, f.Proxy)
 	}
-	return t.command([]string{"rules", "remove"}, f.LimitedBy, "")
+	return t.formatCommand([]string{"rules", "remove"}, f.LimitedBy, "")
 }
 
-func (t Target) command(name []string, argument, pod string) string {
+func (t Target) formatCommand(name []string, argument, pod string) string {
 	flags := t.Flags
 	if pod != "" {
 		flags = append(suggest.Flag("--pod", pod), flags...)

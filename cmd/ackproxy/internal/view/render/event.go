@@ -20,11 +20,11 @@ import (
 
 // eventWriter turns complete lines of the audit log into one readable line for each event.
 type eventWriter struct {
-	w       io.Writer
-	look    term.Theme
-	columns int  // width of the terminal; 0 means that lines are not cut
-	group   bool // whether to show the group
-	Proxy   bool // whether to show the proxy
+	w         io.Writer
+	look      term.Theme
+	columns   int  // width of the terminal; 0 means that lines are not cut
+	showGroup bool // whether to show the group
+	Proxy     bool // whether to show the proxy
 	// EmptyFetches says whether to show the counts of fetches without records.
 	EmptyFetches bool
 	// Focus, if set, chooses the ranges of an acknowledgement whose type gets the columns.
@@ -37,33 +37,40 @@ type eventWriter struct {
 
 // NewEventWriter returns a writer to w, which can be a terminal. group says whether to show the group.
 func NewEventWriter(w io.Writer, group bool) *eventWriter {
-	return &eventWriter{w: w, look: term.DetectTheme(term.IsTerminal(w), os.Getenv), columns: term.Columns(w), group: group, widths: [4]int{8, 8, 10, 9}}
+	return &eventWriter{
+		w:         w,
+		look:      term.DetectTheme(term.IsTerminal(w), os.Getenv),
+		columns:   term.Columns(w),
+		showGroup: group,
+		widths:    [4]int{8, 8, 10, 9},
+	}
 }
 
-// widest limits the width of a column. Longer text shifts only its own line.
-const widest = 28
+// maxColumnWidth limits the width of a column. Longer text shifts only its own line.
+const maxColumnWidth = 28
 
 // Write implements io.Writer. Lines that are not events are written unchanged.
 func (w *eventWriter) Write(lines []byte) (int, error) {
 	w.buf.Reset()
 	for line := range bytes.Lines(lines) {
 		if e, err := story.Parse(line); err == nil {
-			w.event(e)
+			w.writeEvent(e)
 		} else {
 			w.buf.WriteString(term.Visible(string(bytes.TrimSuffix(line, []byte("\n")))) + "\n")
 		}
 	}
+
 	if _, err := w.w.Write(w.buf.Bytes()); err != nil {
 		return 0, err
 	}
 	return len(lines), nil
 }
 
-// told is an event as cells, followed by remarks. The most important remark comes first.
-type told struct {
-	who, what, where, offsets string
-	style                     term.Style // style of action
-	rest                      []remark
+// eventRow is an event as cells, followed by remarks. The most important remark comes first.
+type eventRow struct {
+	client, action, partition, offsets string
+	style                              term.Style // style of action
+	remarks                            []remark
 }
 
 type remark struct {
@@ -71,21 +78,24 @@ type remark struct {
 	text  string
 }
 
-func (t *told) add(s term.Style, text string) { t.rest = append(t.rest, remark{s, text}) }
+func (row *eventRow) addRemark(style term.Style, text string) {
+	row.remarks = append(row.remarks, remark{style: style, text: text})
+}
 
 // IsRoutine reports whether an event is for programs, and tells a person who follows the log nothing.
 func IsRoutine(e *story.Event) bool {
 	return e.Control != nil && (e.Control.Kind == event.KindDigest || e.Control.Kind == proxystatus.Kind)
 }
 
-func (w *eventWriter) event(e *story.Event) {
+func (w *eventWriter) writeEvent(e *story.Event) {
 	if IsRoutine(e) {
 		return
 	}
 	if e.Requests != nil && e.Requests.ErrorCode == 0 && !w.EmptyFetches {
 		return
 	}
-	t := told{who: term.Visible(e.Client())}
+
+	row := eventRow{client: term.Visible(e.Client())}
 	if e.Target.TopicID != "" {
 		topic := e.Target.Topic
 		if topic == "" && w.TopicName != nil {
@@ -94,55 +104,63 @@ func (w *eventWriter) event(e *story.Event) {
 		if topic == "" {
 			topic = e.Target.TopicID
 		}
-		t.where = fmt.Sprintf("%s/%d", term.Visible(topic), e.Target.Partition)
+		row.partition = fmt.Sprintf("%s/%d", term.Visible(topic), e.Target.Partition)
 	}
+
 	switch e.Type {
 	case "share.acquire":
-		w.acquire(e, &t)
+		w.describeAcquire(e, &row)
 	case "share.ack":
-		w.ack(e, &t)
+		w.describeAck(e, &row)
 	case "share.lease_lapsed", "share.presumed_archived":
-		w.lapse(e, &t)
+		w.describeLapse(e, &row)
 	case event.TypeDeadLetter:
-		t.what = "kept"
-		t.style = term.Yellow
+		row.action = "kept"
+		row.style = term.Yellow
 		if len(e.DeadLetters) > 0 && e.DeadLetters[0].State == event.LetterLost { // a line has one report
-			t.what = "lost"
-			t.style = term.Alarm
+			row.action = "lost"
+			row.style = term.Alarm
 		}
-		w.deadLetters(e, &t)
+		w.describeDeadLetters(e, &row)
 	case event.TypeRequests:
-		w.requests(e, &t)
+		w.describeRequestCounts(e, &row)
 	case "audit.control":
-		w.control(e, &t)
+		w.describeControlEvent(e, &row)
 	case "share.session":
-		t.what = "left"
-		w.verdict(e, &t)
+		row.action = "left"
+		w.describeBrokerResult(e, &row)
 	default:
-		t.what = term.Visible(strings.TrimPrefix(e.Type, "share."))
-		w.verdict(e, &t)
+		row.action = term.Visible(strings.TrimPrefix(e.Type, "share."))
+		w.describeBrokerResult(e, &row)
 	}
-	if w.group && e.Target.Group != "" {
-		t.add(term.Dim, "group "+term.Visible(e.Target.Group))
+
+	if w.showGroup && e.Target.Group != "" {
+		row.addRemark(term.Dim, "group "+term.Visible(e.Target.Group))
 	}
 	if w.Proxy {
-		t.add(term.Dim, "proxy "+term.Visible(coverage.ProxyOf(e.Origin())))
+		row.addRemark(term.Dim, "proxy "+term.Visible(coverage.ProxyOf(e.Origin())))
 	}
-	w.line(e.At(), &t)
+	w.writeRow(e.At(), &row)
 }
 
-// line writes one event. On a terminal, remarks that do not fit are left out, so that each event has one line.
-func (w *eventWriter) line(at time.Time, t *told) {
+// writeRow writes one event. On a terminal, remarks that do not fit are left out, so that each event has one line.
+func (w *eventWriter) writeRow(at time.Time, row *eventRow) {
 	when := strings.Repeat(" ", 12)
 	if !at.IsZero() {
 		when = at.Local().Format("15:04:05.000")
 	}
+
 	w.buf.WriteString(w.look.Paint(term.Dim, when))
 	used := len(when)
 	gap := 0
-	for i, c := range []remark{{term.Plain, t.who}, {t.style, t.what}, {term.Plain, t.where}, {term.Plain, t.offsets}} {
+	for i, c := range []remark{
+		{term.Plain, row.client},
+		{row.style, row.action},
+		{term.Plain, row.partition},
+		{term.Plain, row.offsets},
+	} {
 		n := utf8.RuneCountInString(c.text)
-		w.widths[i] = max(w.widths[i], min(n, widest))
+		w.widths[i] = max(w.widths[i], min(n, maxColumnWidth))
 		if n > 0 {
 			w.buf.WriteString(strings.Repeat(" ", gap+2) + w.look.Paint(c.style, c.text))
 			used = used + gap + 2 + n
@@ -151,8 +169,9 @@ func (w *eventWriter) line(at time.Time, t *told) {
 			gap += 2 + w.widths[i]
 		}
 	}
+
 	before := strings.Repeat(" ", gap+2)
-	for i, r := range t.rest {
+	for i, r := range row.remarks {
 		used += len(before) + utf8.RuneCountInString(r.text)
 		if i > 0 && w.columns > 0 && used > w.columns {
 			break
@@ -163,35 +182,39 @@ func (w *eventWriter) line(at time.Time, t *told) {
 	w.buf.WriteByte('\n')
 }
 
-func (w *eventWriter) acquire(e *story.Event, t *told) {
-	t.what = "got"
+func (w *eventWriter) describeAcquire(e *story.Event, row *eventRow) {
+	row.action = "got"
 	if len(e.Lease.Ranges) == 0 {
 		return
 	}
+
 	low := e.Lease.Ranges[0].Count
 	high := 0
 	for _, r := range e.Lease.Ranges {
 		low = min(low, r.Count)
 		high = max(high, r.Count)
 	}
-	t.offsets = w.delivered(e.Lease.Ranges)
+
+	row.offsets = w.formatDeliveredOffsets(e.Lease.Ranges)
 	text := fmt.Sprintf("delivery %d", high)
 	style := term.Plain
+
 	if low < high {
 		text = fmt.Sprintf("deliveries %d to %d", low, high)
 	}
 	if high > 1 {
 		style = term.Yellow
 	}
-	t.add(style, text)
+	row.addRemark(style, text)
 }
 
-// ack writes the type with the most records into the columns, and other types as remarks.
-func (w *eventWriter) ack(e *story.Event, t *told) {
+// describeAck writes the type with the most records into the columns, and other types as remarks.
+func (w *eventWriter) describeAck(e *story.Event, row *eventRow) {
 	type run struct {
 		kind string
-		offsets
+		offsetList
 	}
+
 	var runs []*run
 	for _, r := range e.Ack.Asked {
 		if r.Superseded {
@@ -204,6 +227,7 @@ func (w *eventWriter) ack(e *story.Event, t *told) {
 		}
 		runs[i].add(r.First, r.Last)
 	}
+
 	slices.SortStableFunc(runs, func(a, b *run) int { return int(min(max(b.records-a.records, -1), 1)) })
 	if w.Focus != nil {
 		if at := slices.IndexFunc(e.Ack.Asked, w.Focus); at >= 0 {
@@ -212,48 +236,60 @@ func (w *eventWriter) ack(e *story.Event, t *told) {
 			}
 		}
 	}
+
 	for i, r := range runs {
-		style, kind := said[r.kind].style, term.Visible(r.kind)
+		style, kind := ackTypeLabels[r.kind].style, term.Visible(r.kind)
 		if kind == "" {
 			style = term.Alarm
 			kind = "malformed"
 		}
 		if i == 0 {
-			t.what, t.style, t.offsets = kind, style, r.format(w.look)
+			row.action, row.style, row.offsets = kind, style, r.format(w.look)
 		} else {
-			t.add(style, kind+" "+r.format(w.look))
+			row.addRemark(style, kind+" "+r.format(w.look))
 		}
 	}
-	w.changes(e, t)
-	w.deadLetters(e, t)
-	w.verdict(e, t)
+
+	w.describePolicyChanges(e, row)
+	w.describeDeadLetters(e, row)
+	w.describeBrokerResult(e, row)
+
 	longest := 0.0
 	for _, d := range e.Ack.Delivery {
 		longest = max(longest, d.HeldMs)
 	}
+
 	if longest > 0 {
-		t.add(term.Plain, "held "+lasting(longest))
+		row.addRemark(term.Plain, "held "+formatMillis(longest))
 	}
 }
 
-// verdict adds the response of the broker, and the policies that took part.
-func (w *eventWriter) verdict(e *story.Event, t *told) {
-	answer := remark{term.Plain, "ok"}
+// describeBrokerResult adds the response of the broker, and the policies that took part.
+func (w *eventWriter) describeBrokerResult(e *story.Event, row *eventRow) {
+	answer := remark{style: term.Plain, text: "ok"}
 	switch v := &e.Verdict; {
 	case v.State == "refused" && v.ErrorName != "":
-		answer = remark{term.Alarm, term.Visible(v.ErrorName)}
+		answer = remark{style: term.Alarm, text: term.Visible(v.ErrorName)}
 	case v.Reason == event.ReasonAlreadySettled:
-		answer = remark{term.Cyan, "already settled"}
+		answer = remark{style: term.Cyan, text: "already settled"}
 	case v.State != "accepted":
-		answer = remark{term.Alarm, strings.TrimSpace(term.Visible(words(v.State)) + " " + term.Visible(v.ErrorName+words(v.Reason)))}
+		answer = remark{
+			style: term.Alarm,
+			text: strings.TrimSpace(term.Visible(underscoresToSpaces(v.State)) + " " +
+				term.Visible(v.ErrorName+underscoresToSpaces(v.Reason))),
+		}
 	}
+
 	if e.Request.Carrier == event.CarrierTransaction && e.Verdict.State == event.VerdictAccepted {
-		answer = remark{term.Yellow, "pending in a transaction"}
+		answer = remark{style: term.Yellow, text: "pending in a transaction"}
 	}
-	if instead := toldInstead(e); instead != "" { // in one remark, so that a narrow terminal cannot cut it off
-		answer = remark{term.Alarm, instead + " (broker: " + answer.text + ")"}
+
+	// in one remark, so that a narrow terminal cannot cut it off
+	if instead := describeReplacedResponse(e); instead != "" {
+		answer = remark{style: term.Alarm, text: instead + " (broker: " + answer.text + ")"}
 	}
-	t.rest = append([]remark{answer}, t.rest...)
+
+	row.remarks = append([]remark{answer}, row.remarks...)
 	var names []string
 	for _, a := range e.Policy {
 		name := term.Visible(a.Name)
@@ -270,81 +306,87 @@ func (w *eventWriter) verdict(e *story.Event, t *told) {
 			names = append(names, name)
 		}
 	}
+
 	if names != nil {
-		t.add(term.Cyan, "policy "+strings.Join(names, " "))
+		row.addRemark(term.Cyan, "policy "+strings.Join(names, " "))
 	}
 }
 
-func (w *eventWriter) lapse(e *story.Event, t *told) {
-	t.what = "lapsed"
-	t.style = term.Red
+func (w *eventWriter) describeLapse(e *story.Event, row *eventRow) {
+	row.action = "lapsed"
+	row.style = term.Red
 	if e.Type == "share.presumed_archived" {
-		t.what = "given up"
-		t.style = term.Alarm
+		row.action = "given up"
+		row.style = term.Alarm
 		if source := e.Lease.LimitSource; source == "" || source == event.LimitAssumed {
-			t.add(term.Yellow, fmt.Sprintf("if the limit is %d (assumed)", e.Lease.AssumedLimit))
+			row.addRemark(term.Yellow, fmt.Sprintf("if the limit is %d (assumed)", e.Lease.AssumedLimit))
 		}
 	}
+
 	if len(e.Lease.Ranges) > 0 {
-		t.offsets = w.delivered(e.Lease.Ranges)
-		t.add(term.Plain, term.Visible(words(e.Lease.Reason)))
-		t.add(term.Plain, "held "+lasting(e.Lease.Ranges[0].HeldMs))
+		row.offsets = w.formatDeliveredOffsets(e.Lease.Ranges)
+		row.addRemark(term.Plain, term.Visible(underscoresToSpaces(e.Lease.Reason)))
+		row.addRemark(term.Plain, "held "+formatMillis(e.Lease.Ranges[0].HeldMs))
 	}
 }
 
-func (w *eventWriter) requests(e *story.Event, t *told) {
+func (w *eventWriter) describeRequestCounts(e *story.Event, row *eventRow) {
 	r := e.Requests
 	if r == nil {
 		return
 	}
-	t.what = "idle"
-	t.style = term.Dim
+
+	row.action = "idle"
+	row.style = term.Dim
 	answer := "no records"
 	if r.ErrorCode != 0 {
-		t.what = "refused"
-		t.style = term.Alarm
+		row.action = "refused"
+		row.style = term.Alarm
 		answer = cmp.Or(term.Visible(r.ErrorName), fmt.Sprint("error ", r.ErrorCode))
 	}
-	t.add(t.style, fmt.Sprintf("%s for %d %s", answer, r.Count, term.Visible(r.API)))
+
+	row.addRemark(row.style, fmt.Sprintf("%s for %d %s", answer, r.Count, term.Visible(r.API)))
 	if !r.Confirmed {
-		t.add(term.Yellow, "unconfirmed")
+		row.addRemark(term.Yellow, "unconfirmed")
 	}
 	if r.ErrorMessage != "" {
-		t.add(term.Plain, term.Visible(strings.TrimSuffix(r.ErrorMessage, ".")))
+		row.addRemark(term.Plain, term.Visible(strings.TrimSuffix(r.ErrorMessage, ".")))
 	}
 }
 
-// control writes an event about the log itself.
-func (w *eventWriter) control(e *story.Event, t *told) {
-	t.who = "ackproxy"
-	t.style = term.Dim
+// describeControlEvent writes an event about the log itself.
+func (w *eventWriter) describeControlEvent(e *story.Event, row *eventRow) {
+	row.client = "ackproxy"
+	row.style = term.Dim
 	if e.Control == nil {
 		return
 	}
-	t.what = term.Visible(e.Control.Kind)
+
+	row.action = term.Visible(e.Control.Kind)
 	switch e.Control.Kind {
 	case event.KindRules:
-		t.add(term.Plain, "active: "+cmp.Or(term.Visible(e.Control.Detail), "none"))
+		row.addRemark(term.Plain, "active: "+cmp.Or(term.Visible(e.Control.Detail), "none"))
 	case event.KindLimited, event.KindLimitEnded:
 		if e.Control.Limit != nil {
-			w.fetchLimit(e.Control, t)
+			w.describeFetchLimit(e.Control, row)
 		}
 	case event.KindUnanswered:
 		if f := e.Control.Fetches; f != nil {
-			t.add(term.Plain, fmt.Sprintf("fetches of group %s from broker %d: %d", term.Visible(f.Group), f.BrokerID, f.Count))
+			row.addRemark(term.Plain,
+				fmt.Sprintf("fetches of group %s from broker %d: %d", term.Visible(f.Group), f.BrokerID, f.Count))
 		}
 	case "suppressed":
-		t.add(term.Plain, fmt.Sprintf("%d events of a flood without effect", e.Control.LostEvents()))
-		t.add(term.Plain, term.Visible(e.Control.Detail))
+		row.addRemark(term.Plain, fmt.Sprintf("%d events of a flood without effect", e.Control.LostEvents()))
+		row.addRemark(term.Plain, term.Visible(e.Control.Detail))
 	case event.KindUnreachable, event.KindReachable:
-		t.add(term.Plain, term.Visible(words(e.Control.Reason)+" at "+e.Control.Detail))
+		row.addRemark(term.Plain, term.Visible(underscoresToSpaces(e.Control.Reason)+" at "+e.Control.Detail))
 	case "gap", "skipped", "missed", "coverage":
-		t.style = term.Alarm
+		row.style = term.Alarm
 		if n := e.Control.LostEvents(); n > 0 {
-			t.add(term.Plain, fmt.Sprintf("%d events lost", n))
+			row.addRemark(term.Plain, fmt.Sprintf("%d events lost", n))
 		}
 		if e.Control.Reason != "" {
-			t.add(term.Plain, term.Visible(words(e.Control.Reason)))
+			row.addRemark(term.Plain, term.Visible(underscoresToSpaces(e.Control.Reason)))
 		}
 	}
 }

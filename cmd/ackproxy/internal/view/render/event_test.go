@@ -15,11 +15,12 @@ import (
 func TestTailOnTerminals(t *testing.T) {
 	for _, color := range []bool{true, false} {
 		var out bytes.Buffer
-		w := &eventWriter{w: &out, look: term.Theme{Color: color, Glyphs: term.ASCII}, columns: 80, group: true}
+		w := &eventWriter{w: &out, look: term.Theme{Color: color, Glyphs: term.ASCII}, columns: 80, showGroup: true}
 		if n, err := io.WriteString(w, clitest.TroubleLog(t)); err != nil || n != len(clitest.TroubleLog(t)) {
 			t.Fatalf("write: got %d bytes and error %v, want all bytes", n, err)
 		}
-		if strings.Contains(out.String(), "\x1b") != color || !strings.Contains(out.String(), "INVALID_RECORD_STATE") || strings.Contains(out.String(), "30.6 s") {
+		if strings.Contains(out.String(), "\x1b") != color || !strings.Contains(out.String(), "INVALID_RECORD_STATE") ||
+			strings.Contains(out.String(), "30.6 s") {
 			t.Errorf("colour %v:\n%s", color, &out)
 		}
 	}
@@ -30,7 +31,8 @@ func TestEventsOfAFleetNameTheirProxy(t *testing.T) {
 	pod.Deliver(1, 0, 0, 1)
 	w := NewEventWriter(out, true)
 	w.Proxy = true
-	if _, err := io.WriteString(w, pod.Written()[0]); err != nil || !strings.HasSuffix(out.String(), "group g, proxy pod-1\n") {
+	if _, err := io.WriteString(w, pod.Written()[0]); err != nil ||
+		!strings.HasSuffix(out.String(), "group g, proxy pod-1\n") {
 		t.Errorf("got error %v and output %q, want group and proxy at its end", err, out)
 	}
 }

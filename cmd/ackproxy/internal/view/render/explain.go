@@ -14,7 +14,7 @@ import (
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
-func moment(t time.Time) string { return t.Local().Format(time.DateTime) }
+func formatLocalTime(t time.Time) string { return t.Local().Format(time.DateTime) }
 
 // Explained is the JSON form of a story.
 type Explained struct {
@@ -23,9 +23,10 @@ type Explained struct {
 	Events []json.RawMessage `json:"events,omitempty"` // lines of the audit log; a story has at least one
 	Lacks  []coverage.Gap    `json:"lacks"`
 
-	Proxies        []string              `json:"proxies"`                 // whose logs were read
-	AssumedLimit   int                   `json:"assumed_limit,omitempty"` // the state holds only if this is the group's delivery limit
-	Cause          string                `json:"cause,omitempty"`         // why the state is unknown
+	Proxies []string `json:"proxies"` // whose logs were read
+	// the state holds only if this is the group's delivery limit
+	AssumedLimit   int                   `json:"assumed_limit,omitempty"`
+	Cause          string                `json:"cause,omitempty"` // why the state is unknown
 	DeadLetter     *event.DeadLetters    `json:"dead_letter,omitempty"`
 	Limits         []findings.FetchLimit `json:"limits,omitempty"`
 	OrderedByClock bool                  `json:"ordered_by_clock,omitempty"`
@@ -34,9 +35,18 @@ type Explained struct {
 
 // ExplainWithoutEvents returns the part of a story's JSON form that has a bounded size.
 func ExplainWithoutEvents(s *story.Story) Explained {
-	return Explained{Record: s.Record, State: s.State, Lacks: append([]coverage.Gap{}, s.Gaps...),
-		Proxies: s.Proxies, AssumedLimit: s.AssumedLimit, Cause: s.Cause.String(), DeadLetter: s.DeadLetter, OrderedByClock: s.ByClock,
-		Limits: describeLimits(s.Limits, s.Proxies), ReplayedTo: strings.Join(s.ReplayedTo, ",")}
+	return Explained{
+		Record:         s.Record,
+		State:          s.State,
+		Lacks:          append([]coverage.Gap{}, s.Gaps...),
+		Proxies:        s.Proxies,
+		AssumedLimit:   s.AssumedLimit,
+		Cause:          s.Cause.String(),
+		DeadLetter:     s.DeadLetter,
+		OrderedByClock: s.ByClock,
+		Limits:         describeLimits(s.Limits, s.Proxies),
+		ReplayedTo:     strings.Join(s.ReplayedTo, ","),
+	}
 }
 
 // Explain returns the JSON form of a story.
@@ -64,5 +74,6 @@ func PrintStories(w io.Writer, stories []*story.Story, asJSON bool) error {
 			return err
 		}
 	}
+
 	return nil
 }

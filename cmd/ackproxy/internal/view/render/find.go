@@ -20,7 +20,8 @@ type Findings struct {
 	Record  source.Record
 	Events  []*story.Event
 	Damaged int // lines that may be about the record, but cannot be parsed
-	// Log has what the lines show about the log as a whole. If a source yields only some lines of its streams, replace what is wrong for it, above all the Gaps: they are the holes in the numbers of the lines.
+	// Log has what the lines show about the log as a whole. If a source yields only some lines of its streams, replace
+	// what is wrong for it, above all the Gaps: they are the holes in the numbers of the lines.
 	Log story.Log
 }
 
@@ -30,13 +31,19 @@ func Find(src source.Source, record source.Record) (*Findings, error) {
 	if err := search.Read(src); err != nil {
 		return nil, err
 	}
-	f := &Findings{Record: record, Log: story.Log{HighestCounts: search.HighestCounts(), GroupStreams: search.GroupStreams()}}
+
+	f := &Findings{
+		Record: record,
+		Log:    story.Log{HighestCounts: search.HighestCounts(), GroupStreams: search.GroupStreams()},
+	}
+
 	lines := search.Lines()
 	for _, line := range lines {
 		if e, err := story.Parse(line); err == nil {
 			f.Events = append(f.Events, e)
 		}
 	}
+
 	f.Damaged = len(lines) - len(f.Events)
 	for _, s := range search.Streams() {
 		f.Log.Streams = append(f.Log.Streams, story.Stream(s))
@@ -44,19 +51,24 @@ func Find(src source.Source, record source.Record) (*Findings, error) {
 			f.Log.End = s.To
 		}
 	}
+
 	for _, line := range search.Unanswered() {
 		if e, err := story.Parse(line); err == nil {
 			f.Log.Unanswered = append(f.Log.Unanswered, e)
 		}
 	}
+
 	f.Log.Gaps = search.Holes()
 	for _, e := range f.Events {
 		gap, last, ok := coverage.LostEnd(&e.Event)
-		repeated := func(l coverage.Gap) bool { return l.What == gap.What && l.Stream == gap.Stream && l.To.Equal(gap.To) }
+		repeated := func(l coverage.Gap) bool {
+			return l.What == gap.What && l.Stream == gap.Stream && l.To.Equal(gap.To)
+		}
 		if ok && !search.Has(gap.Stream, last) && !slices.ContainsFunc(f.Log.Gaps, repeated) {
 			f.Log.Gaps = append(f.Log.Gaps, gap)
 		}
 	}
+
 	f.Log.SetLimits(search.Limits(), f.Events)
 	return f, nil
 }
@@ -72,46 +84,53 @@ func (f *Findings) Stories(group string) (chosen []*story.Story, err error) {
 			others = append(others, term.Visible(s.Record.Group))
 		}
 	}
+
 	nothing := fmt.Errorf("%w about %s", ErrNothingKnown, term.Visible(f.Record.String()))
 	switch {
 	case len(chosen) > 0:
 		return chosen, nil
 	case len(others) > 0:
-		return nil, fmt.Errorf("%w in group %s; groups that had it: %s. %s", nothing, term.Visible(group), strings.Join(others, ", "), Coverage(f.Log.Proxies()))
+		return nil, fmt.Errorf("%w in group %s; groups that had it: %s. %s",
+			nothing, term.Visible(group), strings.Join(others, ", "), DescribeCoverage(f.Log.Proxies()))
 	case len(f.Log.Streams) == 0:
 		return nil, fmt.Errorf("%w: the input has no audit log", nothing)
 	}
+
 	first := slices.MinFunc(f.Log.Streams, func(a, b story.Stream) int { return a.From.Compare(b.From) })
-	return nil, fmt.Errorf("%w: the log covers %s to %s%s. %s", nothing, moment(first.From), moment(f.Log.End), f.gaps(), Coverage(f.Log.Proxies()))
+	return nil, fmt.Errorf("%w: the log covers %s to %s%s. %s", nothing, formatLocalTime(first.From),
+		formatLocalTime(f.Log.End), f.latestGapClause(), DescribeCoverage(f.Log.Proxies()))
 }
 
-// gaps names the latest gap that has ended, because all events of a record can be in one.
-func (f *Findings) gaps() string {
-	all := slices.DeleteFunc(append(story.ReportedGaps(f.Events, f.Log.Sink), f.Log.Gaps...), func(l coverage.Gap) bool { return l.To.IsZero() })
+// latestGapClause names the latest gap that has ended, because all events of a record can be in one.
+func (f *Findings) latestGapClause() string {
+	all := slices.DeleteFunc(append(story.ReportedGaps(f.Events, f.Log.Sink), f.Log.Gaps...),
+		func(gap coverage.Gap) bool { return gap.To.IsZero() })
 	if len(all) == 0 {
 		return ""
 	}
 	latest := slices.MaxFunc(all, func(a, b coverage.Gap) int { return a.To.Compare(b.To) })
-	text := fmt.Sprintf(", but lacks %s (until %s)", term.Visible(latest.What), moment(latest.To))
+	text := fmt.Sprintf(", but lacks %s (until %s)", term.Visible(latest.What), formatLocalTime(latest.To))
 	if len(all) > 1 {
 		text += fmt.Sprintf(", the latest of %d gaps", len(all))
 	}
 	return text
 }
 
-// Coverage says whose logs were read.
-func Coverage(proxies []string) string {
+// DescribeCoverage says whose logs were read.
+func DescribeCoverage(proxies []string) string {
 	const maxNames = 5
 	var names []string
 	for _, name := range proxies[:min(len(proxies), maxNames)] {
 		names = append(names, term.Visible(name))
 	}
+
 	if more := len(proxies) - maxNames; more > 0 {
 		names = append(names, fmt.Sprintf("%d more", more))
 	}
+
 	read := "The log of proxy %s was read."
 	if len(proxies) > 1 {
 		read = "The logs of the proxies %s were read."
 	}
-	return fmt.Sprintf(read, list(names)) + " Other proxies may know more."
+	return fmt.Sprintf(read, joinWithAnd(names)) + " Other proxies may know more."
 }

@@ -13,36 +13,46 @@ import (
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
-// PrintStory writes a story as text. cluster has the flags with which "ackproxy dlq" reaches its dead letter. If they are
-// nil, the command names the broker that the proxy has used.
+// PrintStory writes a story as text. cluster has the flags with which "ackproxy dlq" reaches its dead letter. If they
+// are nil, the command names the broker that the proxy has used.
 func PrintStory(w io.Writer, s *story.Story, cluster []string) error {
-	t := &teller{of: s, look: term.DetectTheme(term.IsTerminal(w), os.Getenv), columns: term.Columns(w), cluster: cluster}
-	_, err := io.WriteString(w, t.story())
+	t := &storyWriter{
+		story:        s,
+		look:         term.DetectTheme(term.IsTerminal(w), os.Getenv),
+		columns:      term.Columns(w),
+		clusterFlags: cluster,
+	}
+	_, err := io.WriteString(w, t.renderStory())
 	return err
 }
 
-// letterCommand writes the command that finds the dead letter of the story.
-func (t *teller) letterCommand() {
-	s := t.of
-	r := &t.of.Record
-	args := t.cluster
+// writeDLQInspectCommand writes the command that finds the dead letter of the story.
+func (w *storyWriter) writeDLQInspectCommand() {
+	s := w.story
+	r := &w.story.Record
+	args := w.clusterFlags
 	if args == nil && !suggest.ViaKubectl() {
 		args = []string{"-c", "FILE"}
 		if i := slices.IndexFunc(s.Events, func(e *story.Event) bool { return e.Target.Upstream != "" }); i >= 0 {
 			args = []string{"--bootstrap", s.Events[i].Target.Upstream}
 		}
 	}
+
 	args = slices.Concat([]string{"dlq", "inspect"}, args)
 	if s.DeadLetter.Topic != "" {
 		args = append(args, "--topic", s.DeadLetter.Topic)
 	}
+
 	id := fmt.Sprintf("%s/%s/%d/%d", r.Group, r.TopicID, r.Partition, r.Offset)
-	t.text.WriteString("This command finds it:\n  " + suggest.Command(append(args, "--letters", "--filter", suggest.Filter("id", id))...) + "\n")
-	if t.cluster == nil && !isDemo(s) && !suggest.ViaKubectl() {
-		t.sentence(0, term.Plain, "", "If the brokers need authentication, or the policy writes to another cluster, give it the proxy's configuration with -c instead.")
+	w.text.WriteString("This command finds it:\n  " +
+		suggest.Command(append(args, "--letters", "--filter", suggest.Filter("id", id))...) + "\n")
+
+	if w.clusterFlags == nil && !isDemo(s) && !suggest.ViaKubectl() {
+		w.writeWrapped(0, term.Plain, "",
+			"If the brokers need authentication, or the policy writes to another cluster, give it the proxy's configuration with -c instead.")
 	}
 	if s.DeadLetter.State == event.LetterSpooled {
-		t.sentence(0, term.Plain, "", "Until it has left the spool, only the proxy's machine has it.")
+		w.writeWrapped(0, term.Plain, "", "Until it has left the spool, only the proxy's machine has it.")
 	}
 }
 

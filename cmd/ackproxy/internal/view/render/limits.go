@@ -22,18 +22,18 @@ func describeLimits(limits []*limitlog.Limit, proxies []string) (described []fin
 	return described
 }
 
-// limits writes how the proxies have paused or limited the group's deliveries.
-func (t *teller) limits(limits []*limitlog.Limit, proxies []string) {
+// writeLimits writes how the proxies have paused or limited the group's deliveries.
+func (w *storyWriter) writeLimits(limits []*limitlog.Limit, proxies []string) {
 	for _, l := range describeLimits(limits, proxies) {
-		t.sentence(0, term.Plain, "", l.Text)
+		w.writeWrapped(0, term.Plain, "", l.Text)
 	}
 	if len(limits) > 0 {
-		t.text.WriteByte('\n')
+		w.text.WriteByte('\n')
 	}
 }
 
-// fetchLimit writes a line about the start, the course or the end of a limit.
-func (w *eventWriter) fetchLimit(c *event.Control, t *told) {
+// describeFetchLimit writes a line about the start, the course or the end of a limit.
+func (w *eventWriter) describeFetchLimit(c *event.Control, row *eventRow) {
 	terms := limitlog.TermsOf(c)
 	effect := "paused"
 	switch {
@@ -42,29 +42,34 @@ func (w *eventWriter) fetchLimit(c *event.Control, t *told) {
 	case terms.Leave:
 		effect = "paused and out of the group"
 	}
-	by := words(c.Reason)
+
+	by := underscoresToSpaces(c.Reason)
 	if terms.Rule != "" && c.Reason != event.ReasonRule {
 		by += " after rule"
 	}
 	if who := cmp.Or(terms.Rule, terms.Policy); who != "" {
 		by += " " + who
 	}
+
 	if terms.DryRun {
 		by += " (dry run)"
 	} else if limitlog.IsLasting(c) {
-		t.style = term.Yellow
+		row.style = term.Yellow
 	}
-	t.add(term.Plain, term.Visible(by)+": "+effect) // in one remark, so that a narrow terminal cannot cut it off
-	t.add(term.Plain, "group "+term.Visible(terms.Group))
-	t.add(term.Plain, "since "+moment(c.From))
+
+	// in one remark, so that a narrow terminal cannot cut it off
+	row.addRemark(term.Plain, term.Visible(by)+": "+effect)
+	row.addRemark(term.Plain, "group "+term.Visible(terms.Group))
+	row.addRemark(term.Plain, "since "+formatLocalTime(c.From))
+
 	if !c.Limit.Until.IsZero() {
-		t.add(term.Plain, "until "+moment(c.Limit.Until))
+		row.addRemark(term.Plain, "until "+formatLocalTime(c.Limit.Until))
 	}
 	if unstored := findings.DescribeUnsavedStartOffsets(c.Limit.Positions); unstored != "" {
-		t.add(term.Plain, "it "+unstored)
+		row.addRemark(term.Plain, "it "+unstored)
 	}
 	if c.Limit.AtStop {
-		t.add(term.Plain, "because the proxy stops")
+		row.addRemark(term.Plain, "because the proxy stops")
 	}
-	t.add(term.Dim, fmt.Sprintf("%d fetches", c.Limit.Fetches))
+	row.addRemark(term.Dim, fmt.Sprintf("%d fetches", c.Limit.Fetches))
 }

@@ -38,27 +38,30 @@ func (f *frequencies) String() string {
 			others += f.counts[text]
 		}
 	}
+
 	if others > 0 {
 		parts = append(parts, fmt.Sprintf("%d others", others))
 	}
 	return strings.Join(parts, ", ")
 }
 
-// recipients names the first clients that received deliveries, and counts the others.
-func recipients(deliveries []*story.Delivery) string {
+// describeRecipients names the first clients that received deliveries, and counts the others.
+func describeRecipients(deliveries []*story.Delivery) string {
 	const maxNames = 3
 	var clients frequencies
 	for _, d := range deliveries {
 		clients.add(d.To.Client())
 	}
+
 	var names []string
 	for _, name := range clients.texts[:min(len(clients.texts), maxNames)] {
 		names = append(names, term.Visible(name))
 	}
+
 	if more := len(clients.texts) - maxNames; more > 0 {
 		names = append(names, fmt.Sprintf("%d more", more))
 	}
-	return list(names)
+	return joinWithAnd(names)
 }
 
 // deliveryEnds has the words for how a delivery ended.
@@ -81,36 +84,39 @@ func OmittedDeliveries(deliveries []*story.Delivery) Sentence {
 		}
 		ends.add(end)
 	}
+
 	first := deliveries[0].Began()
 	last := deliveries[len(deliveries)-1].Began()
 	return Sentence{
 		At:   first,
 		Lead: fmt.Sprintf("%d more deliveries", len(deliveries)),
-		Rest: " to " + recipients(deliveries) + within(first, last) + ": " + ends.String() + ".",
+		Rest: " to " + describeRecipients(deliveries) + elapsedClause(first, last) + ": " + ends.String() + ".",
 	}
 }
 
-// omittedSteps sums up steps of one delivery that a story does not tell one by one.
-func (t *teller) omittedSteps(steps []story.Step) {
+// writeOmittedSteps sums up steps of one delivery that a story does not tell one by one.
+func (w *storyWriter) writeOmittedSteps(steps []story.Step) {
 	var kinds frequencies
 	for i := range steps {
 		kinds.add(stepName(&steps[i]))
 	}
+
 	first := &steps[0]
-	took := within(first.At, steps[len(steps)-1].At)
+	took := elapsedClause(first.At, steps[len(steps)-1].At)
 	if len(kinds.texts) == 1 && kinds.texts[0] == event.AckRenew {
 		lead := fmt.Sprintf("%s asked for more time another %d times", term.Visible(first.Event.Client()), len(steps))
-		t.row(first.At, term.Plain, lead, took+". The broker reported no error.")
+		w.writeRow(first.At, term.Plain, lead, took+". The broker reported no error.")
 		return
 	}
-	t.row(first.At, term.Plain, fmt.Sprintf("%d more events", len(steps)), took+": "+kinds.String()+".")
+	w.writeRow(first.At, term.Plain, fmt.Sprintf("%d more events", len(steps)), took+": "+kinds.String()+".")
 }
 
 // stepName names a step in a few words. An acknowledgement that simply succeeded has only its type.
 func stepName(s *story.Step) string {
 	if s.Event.Type != event.TypeAck {
-		return words(strings.TrimPrefix(s.Event.Type, "share."))
+		return underscoresToSpaces(strings.TrimPrefix(s.Event.Type, "share."))
 	}
+
 	name := term.Visible(s.ClientAckType)
 	if s.Late {
 		name = "late " + name
@@ -119,15 +125,16 @@ func stepName(s *story.Step) string {
 		name += " sent as " + term.Visible(s.ForwardedAckType)
 	}
 	if verdict := s.Event.Verdict.State; verdict != event.VerdictAccepted {
-		name += " (" + term.Visible(words(verdict)) + ")"
+		name += " (" + term.Visible(underscoresToSpaces(verdict)) + ")"
 	}
+
 	return name
 }
 
-// within says how long something took, after a comma. It is empty if that took no time.
-func within(first, last time.Time) string {
+// elapsedClause says how long something took, after a comma. It is empty if that took no time.
+func elapsedClause(first, last time.Time) string {
 	if !last.After(first) {
 		return ""
 	}
-	return ", within " + duration(last.Sub(first))
+	return ", within " + formatDuration(last.Sub(first))
 }

@@ -12,13 +12,13 @@ import (
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
-// offsets collects ranges of offsets.
-type offsets struct {
+// offsetList collects ranges of offsets.
+type offsetList struct {
 	spans   []event.Span
 	records event.Offset
 }
 
-func (o *offsets) add(first, last event.Offset) {
+func (o *offsetList) add(first, last event.Offset) {
 	o.records += last - first + 1
 	if n := len(o.spans) - 1; n >= 0 && o.spans[n].Last+1 == first {
 		o.spans[n].Last = last
@@ -28,11 +28,12 @@ func (o *offsets) add(first, last event.Offset) {
 }
 
 // format lists the offsets, or counts them if the list would be long.
-func (o *offsets) format(look term.Theme) string {
+func (o *offsetList) format(look term.Theme) string {
 	const maxSpans = 3
 	if len(o.spans) > maxSpans {
 		return fmt.Sprintf("%d records from %d", o.records, o.spans[0].First)
 	}
+
 	var texts []string
 	for _, s := range o.spans {
 		if s.First == s.Last {
@@ -44,18 +45,18 @@ func (o *offsets) format(look term.Theme) string {
 	return strings.Join(texts, ",")
 }
 
-// delivered formats the offsets of deliveries.
-func (w *eventWriter) delivered(ranges []event.Delivery) string {
-	var all offsets
+// formatDeliveredOffsets formats the offsets of deliveries.
+func (w *eventWriter) formatDeliveredOffsets(ranges []event.Delivery) string {
+	var all offsetList
 	for _, r := range ranges {
 		all.add(r.First, r.Last)
 	}
 	return all.format(w.look)
 }
 
-// changes adds what the broker received instead of what the client sent.
-func (w *eventWriter) changes(e *story.Event, t *told) {
-	byType := map[string]offsets{}
+// describePolicyChanges adds what the broker received instead of what the client sent.
+func (w *eventWriter) describePolicyChanges(e *story.Event, row *eventRow) {
+	byType := map[string]offsetList{}
 	for i := range e.Policy {
 		for _, r := range e.Policy[i].Ranges {
 			if all := byType[r.To]; r.To != "" && e.Policy[i].Action == "change" {
@@ -64,36 +65,42 @@ func (w *eventWriter) changes(e *story.Event, t *told) {
 			}
 		}
 	}
+
 	for _, to := range slices.Sorted(maps.Keys(byType)) {
 		all := byType[to]
-		t.add(term.Cyan, all.format(w.look)+" sent as "+term.Visible(to))
+		row.addRemark(term.Cyan, all.format(w.look)+" sent as "+term.Visible(to))
 	}
 }
 
-// deadLetters adds which records have dead letters. Those without their payload come first.
-func (w *eventWriter) deadLetters(e *story.Event, t *told) {
+// describeDeadLetters adds which records have dead letters. Those without their payload come first.
+func (w *eventWriter) describeDeadLetters(e *story.Event, row *eventRow) {
 	for i := range e.DeadLetters {
-		l := &e.DeadLetters[i]
-		all := offsets{}
-		for _, r := range l.Ranges {
+		deadLetters := &e.DeadLetters[i]
+		all := offsetList{}
+		for _, r := range deadLetters.Ranges {
 			all.add(r.First, r.Last)
 		}
+
 		text := "dead letter " + all.format(w.look)
-		if l.State == event.LetterSpooled || l.State == event.LetterExisting {
-			text += " " + l.State
+		if deadLetters.State == event.LetterSpooled || deadLetters.State == event.LetterExisting {
+			text += " " + deadLetters.State
 		}
-		if l.State == event.LetterLost {
-			t.rest = slices.Insert(t.rest, 0, remark{term.Alarm, text + " lost"})
-		} else if l.LacksPayload() {
-			t.rest = slices.Insert(t.rest, 0, remark{term.Alarm, text + withoutPayload(l)})
+
+		if deadLetters.State == event.LetterLost {
+			row.remarks = slices.Insert(row.remarks, 0, remark{style: term.Alarm, text: text + " lost"})
+		} else if deadLetters.LacksPayload() {
+			row.remarks = slices.Insert(row.remarks, 0, remark{
+				style: term.Alarm,
+				text:  text + missingPayloadClause(deadLetters),
+			})
 		} else {
-			t.add(term.Cyan, text)
+			row.addRemark(term.Cyan, text)
 		}
 	}
 }
 
-// toldInstead says what the client got if policies kept the broker's response from it.
-func toldInstead(e *story.Event) (text string) {
+// describeReplacedResponse says what the client got if policies kept the broker's response from it.
+func describeReplacedResponse(e *story.Event) (text string) {
 	for i := range e.Policy {
 		switch a := &e.Policy[i]; {
 		case a.Action == "answer":

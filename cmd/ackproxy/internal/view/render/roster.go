@@ -43,6 +43,7 @@ func RosterRows(r *roster.Roster) []RosterRow {
 	for _, p := range r.Proxies {
 		named[p.Name]++
 	}
+
 	rows := []RosterRow{}
 	for i := range r.Proxies {
 		p := &r.Proxies[i]
@@ -70,30 +71,33 @@ func rosterRow(p *roster.Proxy, name string, now time.Time) RosterRow {
 		rules = rulesText(s.Rules)
 		paused = pausesText(s)
 		plugins = pluginsText(s)
-		letters = lettersText(s.Letters, s.StrandedSpools, now)
+		letters = spoolsText(s.Letters, s.StrandedSpools, now)
 	}
+
 	if p.State == roster.Stopped {
 		rules = "-"
 		paused = "-"
 		plugins = "-"
 	}
 	if left, known := p.DeadLettersAtStop(); known {
-		letters = lettersText(left, p.StrandedSpools(), now)
+		letters = spoolsText(left, p.StrandedSpools(), now)
 	}
+
 	return RosterRow{Remarks: rosterRemarks(p, now), Cells: []Cell{
 		{term.Visible(name), p.NeedsAttention()},
 		{term.Visible(cmp.Or(p.Release, notKnown)), differs(roster.Release)},
 		{stateText(p), has(roster.NotSeen, roster.NoBroker, roster.WasKilled, roster.EventsWait)},
-		{roughAge(now.Sub(p.LastSeen)) + " ago", has(roster.NotSeen)},
+		{formatRoughAge(now.Sub(p.LastSeen)) + " ago", has(roster.NotSeen)},
 		{rules, has(roster.RulesStale) || differs(roster.Rules)},
 		{paused, has(roster.GroupsPaused)},
 		{plugins, has(roster.PluginsDown, roster.PoliciesFail)},
-		{letters, has(roster.DeadLettersWait, roster.DeadLettersRefused, roster.DeadLettersUnknown, roster.DeadLettersLeft, roster.SpoolsStranded)},
+		{letters, has(roster.DeadLettersWait, roster.DeadLettersRefused, roster.DeadLettersUnknown,
+			roster.DeadLettersLeft, roster.SpoolsStranded)},
 	}}
 }
 
 func stateText(p *roster.Proxy) string {
-	text := term.Visible(words(string(p.State)))
+	text := term.Visible(underscoresToSpaces(string(p.State)))
 	if slices.Contains(p.Concerns, roster.NoBroker) {
 		text += ", no broker"
 	}
@@ -114,16 +118,18 @@ func rulesText(sets []proxystatus.RuleSet) string {
 			}
 			names = append(names, name)
 		}
-		text := checksum(set.SHA256)
+
+		text := shortChecksum(set.SHA256)
 		if set.Stale {
 			text += " STALE"
 		}
-		parts = append(parts, text+": "+someNames(names, set.Omitted))
+		parts = append(parts, text+": "+abbreviateNames(names, set.Omitted))
 	}
+
 	return cmp.Or(strings.Join(parts, "; "), "none")
 }
 
-func checksum(sum string) string { return term.Visible(sum[:min(len(sum), checksumDigits)]) }
+func shortChecksum(sum string) string { return term.Visible(sum[:min(len(sum), checksumDigits)]) }
 
 func pausesText(s *proxystatus.Status) string {
 	var names []string
@@ -133,25 +139,26 @@ func pausesText(s *proxystatus.Status) string {
 			cause = "rule " + term.Visible(p.Rule)
 		}
 		if p.Reason == event.ReasonHoldsRecords || p.Reason == event.ReasonNotRejoined {
-			cause = words(p.Reason) + " after " + cause
+			cause = underscoresToSpaces(p.Reason) + " after " + cause
 		}
 		if !p.AllMembers {
 			cause += ", some members"
 		}
 		names = append(names, term.Visible(p.Group)+" ("+cause+")")
 	}
-	return someNames(names, s.PausedOmitted)
+
+	return abbreviateNames(names, s.PausedOmitted)
 }
 
 func pluginsText(s *proxystatus.Status) string {
-	names := visible(s.PluginsDown)
-	for _, name := range visible(s.Failing) {
+	names := escapeForTerminal(s.PluginsDown)
+	for _, name := range escapeForTerminal(s.Failing) {
 		names = append(names, name+" (failing)")
 	}
-	return someNames(names, 0)
+	return abbreviateNames(names, 0)
 }
 
-func lettersText(spools []proxystatus.Letters, stranded int, now time.Time) string {
+func spoolsText(spools []proxystatus.Letters, stranded int, now time.Time) string {
 	var sum proxystatus.Letters
 	var longest time.Duration
 	for _, l := range spools {
@@ -162,9 +169,10 @@ func lettersText(spools []proxystatus.Letters, stranded int, now time.Time) stri
 			longest = max(longest, now.Sub(l.Oldest))
 		}
 	}
+
 	var parts []string
 	if sum.Waiting > 0 {
-		parts = append(parts, fmt.Sprintf("%d waiting (%s)", sum.Waiting, roughAge(longest)))
+		parts = append(parts, fmt.Sprintf("%d waiting (%s)", sum.Waiting, formatRoughAge(longest)))
 	}
 	if sum.Refused > 0 {
 		parts = append(parts, fmt.Sprintf("%d refused", sum.Refused))
@@ -175,54 +183,62 @@ func lettersText(spools []proxystatus.Letters, stranded int, now time.Time) stri
 	if sum.Unknown {
 		parts = append(parts, notKnown)
 	}
+
 	return cmp.Or(strings.Join(parts, ", "), "none")
 }
 
 // rosterRemarks says what the cells of a row cannot.
 func rosterRemarks(p *roster.Proxy, now time.Time) (remarks []string) {
 	for _, d := range p.Differs {
-		remarks = append(remarks, fmt.Sprintf("differs in its %s: it has %s, and %d of %s %s %s", term.Visible(words(string(d.In))),
-			aspectText(d.In, d.Own), d.Having, english.Count(d.Peers, "peer"), english.OneOrMany(d.Having, "has", "have"), aspectText(d.In, d.Theirs)))
+		remarks = append(remarks, fmt.Sprintf("differs in its %s: it has %s, and %d of %s %s %s",
+			term.Visible(underscoresToSpaces(string(d.In))),
+			aspectText(d.In, d.Own), d.Having, english.Count(d.Peers, "peer"),
+			english.OneOrMany(d.Having, "has", "have"), aspectText(d.In, d.Theirs)))
 	}
+
 	for _, c := range p.Concerns {
 		if text := concernText(c, p); text != "" {
 			remarks = append(remarks, text)
 		}
 	}
+
 	if p.Status != nil && p.State != roster.Stopped {
-		remarks = append(remarks, noteRemarks(p.Status.Rules)...)
-		remarks = append(remarks, heldRemarks(p.Status.Groups)...)
+		remarks = append(remarks, ruleNoteRemarks(p.Status.Rules)...)
+		remarks = append(remarks, heldRecordRemarks(p.Status.Groups)...)
 		remarks = append(remarks, pauseRemarks("pauses", p.Status.Paused)...)
 		remarks = append(remarks, pauseRemarks("slows", p.Status.Slowed)...)
 		remarks = append(remarks, slowStartRemarks(p.Status.Groups, now)...)
 	}
+
 	switch s := p.LastStatus; {
 	case p.State == roster.Stopped:
 	case s != nil:
 		remarks = append(remarks, fmt.Sprintf("last reported: rules %s; paused %s; plugins down %s; spool %s",
-			rulesText(s.Rules), pausesText(s), pluginsText(s), lettersText(s.Letters, s.StrandedSpools, now)))
+			rulesText(s.Rules), pausesText(s), pluginsText(s), spoolsText(s.Letters, s.StrandedSpools, now)))
 	case p.Status == nil:
 		remarks = append(remarks, "has no status in what was read; releases before 0.8.0 report none")
 	}
 	return remarks
 }
 
-func noteRemarks(sets []proxystatus.RuleSet) (remarks []string) {
+func ruleNoteRemarks(sets []proxystatus.RuleSet) (remarks []string) {
 	for _, set := range sets {
 		for _, r := range set.InForce {
 			if r.Note != "" {
-				remarks = append(remarks, fmt.Sprintf("has the rule %s, with the note %q", term.Visible(r.Name), r.Note))
+				remarks = append(remarks,
+					fmt.Sprintf("has the rule %s, with the note %q", term.Visible(r.Name), r.Note))
 			}
 		}
 	}
 	return remarks
 }
 
-// heldRemarks says what the members of paused groups have not finished.
-func heldRemarks(groups []proxystatus.Group) (remarks []string) {
+// heldRecordRemarks says what the members of paused groups have not finished.
+func heldRecordRemarks(groups []proxystatus.Group) (remarks []string) {
 	for _, g := range groups {
 		if g.IsStopped() && g.Held != nil && g.Held.Records > 0 {
-			remarks = append(remarks, fmt.Sprintf("pauses %s, whose members still hold %s", term.Visible(g.Name), english.Count(int(g.Held.Records), "record")))
+			remarks = append(remarks, fmt.Sprintf("pauses %s, whose members still hold %s",
+				term.Visible(g.Name), english.Count(int(g.Held.Records), "record")))
 		}
 	}
 	return remarks
@@ -231,8 +247,9 @@ func heldRemarks(groups []proxystatus.Group) (remarks []string) {
 func slowStartRemarks(groups []proxystatus.Group, now time.Time) (remarks []string) {
 	for _, g := range groups {
 		if s := g.SlowStart; s != nil && s.Until.After(now) {
-			remarks = append(remarks, fmt.Sprintf("applies slow start to %s for another %s, after the rule %s; resume GROUP --no-ease ends it",
-				term.Visible(g.Name), roughAge(s.Until.Sub(now)), term.Visible(s.Rule)))
+			remarks = append(remarks,
+				fmt.Sprintf("applies slow start to %s for another %s, after the rule %s; resume GROUP --no-ease ends it",
+					term.Visible(g.Name), formatRoughAge(s.Until.Sub(now)), term.Visible(s.Rule)))
 		}
 	}
 	return remarks
@@ -245,19 +262,23 @@ func pauseRemarks(verb string, pauses []proxystatus.Pause) (remarks []string) {
 			remarks = append(remarks, remark)
 		}
 	}
+
 	for _, p := range pauses {
 		group := term.Visible(p.Group)
 		if p.Reason == event.ReasonNotRejoined {
-			add("has a member of " + group + " that does not join again after its removal; restart it. The proxy's log and report name it")
+			add("has a member of " + group +
+				" that does not join again after its removal; restart it. The proxy's log and report name it")
 		}
 		if unstored := findings.DescribeUnsavedStartOffsets(p.Positions); unstored != "" {
-			add(verb + " " + group + ", which " + unstored + ". " + strings.TrimSuffix(findings.UnsavedStartOffsetRemedy, "."))
+			add(verb + " " + group + ", which " + unstored + ". " +
+				strings.TrimSuffix(findings.UnsavedStartOffsetRemedy, "."))
 		}
 	}
+
 	return remarks
 }
 
-var unheard = map[roster.State]string{
+var notSeenTexts = map[roster.State]string{
 	roster.Silent:  "is gone, or cannot reach the audit topic",
 	roster.Killed:  "has ended without a graceful shutdown",
 	roster.Unknown: "has no recent heartbeat in what could be read",
@@ -266,7 +287,7 @@ var unheard = map[roster.State]string{
 func concernText(c roster.Concern, p *roster.Proxy) string {
 	switch {
 	case c == roster.NotSeen:
-		return unheard[p.State]
+		return notSeenTexts[p.State]
 	case c == roster.NoBroker:
 		return "reaches no broker for its clients; its log and status --check have the reason"
 	case c == roster.WasKilled:
@@ -274,7 +295,8 @@ func concernText(c roster.Concern, p *roster.Proxy) string {
 	case c == roster.EventsWait:
 		return "has audit events that a sink does not take; they are lost with its disk"
 	case c == roster.DeadLettersLeft:
-		return "had " + english.Count(p.LeftBehind, "dead letter") + " in its spool, and the next run has found none; they are lost if its disk was replaced"
+		return "had " + english.Count(p.LeftBehind, "dead letter") +
+			" in its spool, and the next run has found none; they are lost if its disk was replaced"
 	case c == roster.SpoolsStranded:
 		return "has found dead letters at its start in a spool that no policy delivers; its log names the directory"
 	case c == roster.PoliciesFail:
@@ -288,14 +310,15 @@ func concernText(c roster.Concern, p *roster.Proxy) string {
 	case p.State == roster.Stopped && c == roster.DeadLettersRefused:
 		return "has stopped with refused dead letters; they are lost if its disk is gone"
 	}
+
 	return ""
 }
 
 func aspectText(in roster.Aspect, value []string) string {
-	names := visible(value)
+	names := escapeForTerminal(value)
 	for i := range names {
 		if in == roster.Rules {
-			names[i] = checksum(value[i])
+			names[i] = shortChecksum(value[i])
 		}
 	}
 	return cmp.Or(strings.Join(names, ", "), "none")
@@ -305,25 +328,29 @@ func aspectText(in roster.Aspect, value []string) string {
 func RosterScope(r *roster.Roster) (sentences []string) {
 	switch r.Basis {
 	case roster.FromHeartbeats:
-		sentences = append(sentences, fmt.Sprintf("A proxy that has not reached the audit topic in the last %s has no row.", roughAge(r.Time.Sub(r.Since))))
+		sentences = append(sentences,
+			fmt.Sprintf("A proxy that has not reached the audit topic in the last %s has no row.",
+				formatRoughAge(r.Time.Sub(r.Since))))
 	case roster.FromEvents:
-		sentences = append(sentences, "Audit events do not show whether a proxy still runs: each row is as of its last event.")
+		sentences = append(sentences,
+			"Audit events do not show whether a proxy still runs: each row is as of its last event.")
 	}
+
 	for _, text := range r.Unread {
 		sentences = append(sentences, "Not read: "+term.Visible(text)+".")
 	}
 	return sentences
 }
 
-func visible(names []string) (safe []string) {
+func escapeForTerminal(names []string) (safe []string) {
 	for _, name := range names {
 		safe = append(safe, term.Visible(name))
 	}
 	return safe
 }
 
-// someNames lists the first names, and counts the others with those that the list lacks.
-func someNames(names []string, omitted int) string {
+// abbreviateNames lists the first names, and counts the others with those that the list lacks.
+func abbreviateNames(names []string, omitted int) string {
 	shown := names[:min(len(names), namesInCell)]
 	text := strings.Join(shown, ", ")
 	switch more := len(names) - len(shown) + omitted; {
@@ -335,7 +362,7 @@ func someNames(names []string, omitted int) string {
 	return cmp.Or(text, "none")
 }
 
-func roughAge(d time.Duration) string {
+func formatRoughAge(d time.Duration) string {
 	switch {
 	case d < 2*time.Minute:
 		return fmt.Sprintf("%d s", max(int(d.Seconds()), 0))

@@ -9,8 +9,8 @@ import (
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
-// said describes each type of acknowledgement, with a colour.
-var said = map[string]struct {
+// ackTypeLabels describes each type of acknowledgement, with a colour.
+var ackTypeLabels = map[string]struct {
 	style term.Style
 	text  string
 }{
@@ -18,8 +18,8 @@ var said = map[string]struct {
 	"renew": {term.Plain, "asked for more time"}, "gap": {term.Plain, "reported the offset as empty"},
 }
 
-// why describes the reasons for which a lease ends.
-var why = map[string]string{
+// lapseReasonTexts describes the reasons for which a lease ends.
+var lapseReasonTexts = map[string]string{
 	"lock_timeout":      "The lock expired",
 	"session_closed":    "The member closed its session",
 	"connection_closed": "The connection was closed",
@@ -30,84 +30,91 @@ var why = map[string]string{
 	"released":          "It was released",
 }
 
-// Steps returns the sentences about what happened during a delivery.
-func Steps(s *story.Story, d *story.Delivery) []Sentence {
+// DescribeSteps returns the sentences about what happened during a delivery.
+func DescribeSteps(s *story.Story, d *story.Delivery) []Sentence {
 	all := []Sentence{}
-	t := teller{of: s, hear: func(s Sentence) { all = append(all, s) }}
-	for _, e := range entriesOf(d) {
-		t.entry(e)
+	t := storyWriter{story: s, onSentence: func(s Sentence) { all = append(all, s) }}
+	for _, e := range timelineEntries(d) {
+		t.writeEntry(e)
 	}
 	return all
 }
 
-// entry is what a story says at one time during a delivery: one step, or the sum of several that it omits.
-type entry struct {
+// timelineEntry is what a story says at one time during a delivery: one step, or the sum of several that it omits.
+type timelineEntry struct {
 	delivery *story.Delivery
 	steps    []story.Step
 }
 
-// entriesOf returns a bounded number of entries for the steps of a delivery.
-func entriesOf(d *story.Delivery) []entry {
-	var entries []entry
+// timelineEntries returns a bounded number of entries for the steps of a delivery.
+func timelineEntries(d *story.Delivery) []timelineEntry {
+	var entries []timelineEntry
 	for _, stretch := range d.FoldedSteps() {
 		if stretch.Omitted {
-			entries = append(entries, entry{d, stretch.Items})
+			entries = append(entries, timelineEntry{delivery: d, steps: stretch.Items})
 			continue
 		}
 		for i := range stretch.Items {
-			entries = append(entries, entry{d, stretch.Items[i : i+1]})
+			entries = append(entries, timelineEntry{delivery: d, steps: stretch.Items[i : i+1]})
 		}
 	}
 	return entries
 }
 
-func (t *teller) entry(e entry) {
+func (w *storyWriter) writeEntry(e timelineEntry) {
 	if len(e.steps) > 1 {
-		t.omittedSteps(e.steps)
+		w.writeOmittedSteps(e.steps)
 		return
 	}
-	t.step(e.delivery, &e.steps[0])
+	w.writeStep(e.delivery, &e.steps[0])
 }
 
-// step writes one event in a delivery.
-func (t *teller) step(d *story.Delivery, s *story.Step) {
+// writeStep writes one event in a delivery.
+func (w *storyWriter) writeStep(d *story.Delivery, s *story.Step) {
 	switch s.Event.Type {
 	case event.TypeAck:
-		t.acknowledgement(d, s)
+		w.writeAck(d, s)
 	case event.TypeDeadLetter:
-		t.letter(s.At, s.DeadLetter)
+		w.writeDeadLetter(s.At, s.DeadLetter)
 	default:
-		t.lapse(d, s)
+		w.writeLapse(d, s)
 	}
 }
 
-// letter writes where a dead letter went.
-func (t *teller) letter(at time.Time, l *event.DeadLetters) {
-	if l.State == event.LetterLost {
-		t.row(at, term.Alarm, "Policy "+term.Visible(l.Policy)+" lost the dead letter", " from its spool.")
+// writeDeadLetter writes where a dead letter went.
+func (w *storyWriter) writeDeadLetter(at time.Time, deadLetters *event.DeadLetters) {
+	if deadLetters.State == event.LetterLost {
+		w.writeRow(at, term.Alarm, "Policy "+term.Visible(deadLetters.Policy)+" lost the dead letter",
+			" from its spool.")
 		return
 	}
-	if l.State == event.LetterExisting {
-		t.row(at, term.Cyan, "Policy "+term.Visible(l.Policy)+" wrote no dead letter", ", because the record already is one.")
+	if deadLetters.State == event.LetterExisting {
+		w.writeRow(at, term.Cyan, "Policy "+term.Visible(deadLetters.Policy)+" wrote no dead letter",
+			", because the record already is one.")
 		return
 	}
+
 	where := " to "
-	if l.State == event.LetterSpooled {
+	if deadLetters.State == event.LetterSpooled {
 		where = " to its spool, for "
 	}
-	t.row(at, term.Cyan, "Policy "+term.Visible(l.Policy)+" wrote a dead letter", where+term.Visible(l.Topic)+withoutPayload(l)+".")
+
+	w.writeRow(at, term.Cyan, "Policy "+term.Visible(deadLetters.Policy)+" wrote a dead letter",
+		where+term.Visible(deadLetters.Topic)+missingPayloadClause(deadLetters)+".")
 }
 
-func (t *teller) acknowledgement(d *story.Delivery, s *story.Step) {
+func (w *storyWriter) writeAck(d *story.Delivery, s *story.Step) {
 	e := s.Event
-	says, ok := said[s.ClientAckType]
+	says, ok := ackTypeLabels[s.ClientAckType]
 	if !ok {
 		says.style, says.text = term.Alarm, "sent "+term.Visible(s.ClientAckType)
 	}
 	if e.Verdict.Reason == event.ReasonAlreadySettled {
-		t.row(s.At, term.Cyan, "Already settled", ": "+term.Visible(e.Client())+" sent "+term.Visible(s.ClientAckType)+", and ackproxy left that out.")
+		w.writeRow(s.At, term.Cyan, "Already settled",
+			": "+term.Visible(e.Client())+" sent "+term.Visible(s.ClientAckType)+", and ackproxy left that out.")
 		return
 	}
+
 	taken := ""
 	if e.Verdict.State == "accepted" {
 		taken = " The broker reported no error."
@@ -115,6 +122,7 @@ func (t *teller) acknowledgement(d *story.Delivery, s *story.Step) {
 			taken += " But it had already made the next delivery, so this had no effect."
 		}
 	}
+
 	if s.Late {
 		says.style = term.Alarm
 		if s.IsRepeatedAck {
@@ -126,30 +134,33 @@ func (t *teller) acknowledgement(d *story.Delivery, s *story.Step) {
 			says.text += ","
 		}
 	}
-	t.row(s.At, says.style, term.Visible(e.Client())+" "+says.text, heldFor(d, s)+carrier(e)+"."+taken)
+
+	w.writeRow(s.At, says.style, term.Visible(e.Client())+" "+says.text,
+		heldTimeClause(d, s)+ackRequestClause(e)+"."+taken)
 	for i := range e.Policy {
-		if text := policyText(&e.Policy[i], s, t.of.Record.Offset); text != "" {
-			t.row(time.Time{}, term.Cyan, text, "")
+		if text := policyText(&e.Policy[i], s, w.story.Record.Offset); text != "" {
+			w.writeRow(time.Time{}, term.Cyan, text, "")
 		}
 	}
+
 	if s.DeadLetter != nil && e.DeadLetters != nil {
-		t.letter(time.Time{}, s.DeadLetter)
+		w.writeDeadLetter(time.Time{}, s.DeadLetter)
 	}
-	t.verdict(s)
+	w.writeBrokerResult(s)
 }
 
-// heldFor describes how long the member held the record, compared with the lock unless that was renewed.
-func heldFor(d *story.Delivery, s *story.Step) string {
+// heldTimeClause describes how long the member held the record, compared with the lock unless that was renewed.
+func heldTimeClause(d *story.Delivery, s *story.Step) string {
 	switch {
 	case s.Held <= 0:
 		return ""
 	case d.Lock > 0 && d.Lock != s.Held && !s.Renewed:
-		return " after " + duration(s.Held) + " of " + duration(d.Lock)
+		return " after " + formatDuration(s.Held) + " of " + formatDuration(d.Lock)
 	}
-	return " after " + duration(s.Held)
+	return " after " + formatDuration(s.Held)
 }
 
-func carrier(e *story.Event) string {
+func ackRequestClause(e *story.Event) string {
 	switch {
 	case e.Request.ClosesSession:
 		return ", as it closed its session"
@@ -161,17 +172,18 @@ func carrier(e *story.Event) string {
 	return ""
 }
 
-// lapse writes how a lease ended without an acknowledgement.
-func (t *teller) lapse(d *story.Delivery, s *story.Step) {
+// writeLapse writes how a lease ended without an acknowledgement.
+func (w *storyWriter) writeLapse(d *story.Delivery, s *story.Step) {
 	e := s.Event
-	reason, ok := why[e.Lease.Reason]
+	reason, ok := lapseReasonTexts[e.Lease.Reason]
 	if !ok {
 		reason = "The lease ended (" + term.Visible(e.Lease.Reason) + ")"
 	}
 	if s.Expired {
-		reason = why[event.ReasonLockTimeout]
+		reason = lapseReasonTexts[event.ReasonLockTimeout]
 	}
-	rest := heldFor(d, s) + "."
+
+	rest := heldTimeClause(d, s) + "."
 	if e.Lease.Reason == event.ReasonLeaderChanged { // the log does not know when
 		rest = ", which does not know of this delivery."
 	}
@@ -179,21 +191,23 @@ func (t *teller) lapse(d *story.Delivery, s *story.Step) {
 		rest += " " + term.Visible(e.Client()) + " had not acknowledged the record."
 	}
 	if e.Lease.Reason != event.ReasonReleased || &d.Steps[0] == s {
-		t.row(s.At, term.Red, reason, rest)
+		w.writeRow(s.At, term.Red, reason, rest)
 	}
-	isArchived := t.of.State == story.Archived || t.of.State == story.DeadLettered
-	if e.Type != event.TypePresumedArchived || d != t.of.Last || !isArchived { // otherwise the presumption was wrong
+
+	isArchived := w.story.State == story.Archived || w.story.State == story.DeadLettered
+	if e.Type != event.TypePresumedArchived || d != w.story.Last || !isArchived { // otherwise the presumption was wrong
 		return
 	}
+
 	rest = ": the delivery limit is %d."
-	if t.of.AssumedLimit > 0 {
+	if w.story.AssumedLimit > 0 {
 		rest = ", if the delivery limit is %d."
 	}
-	t.row(time.Time{}, term.Alarm, "That was its last delivery", fmt.Sprintf(rest, e.Lease.AssumedLimit))
+	w.writeRow(time.Time{}, term.Alarm, "That was its last delivery", fmt.Sprintf(rest, e.Lease.AssumedLimit))
 }
 
-// verdict writes the response of the broker, unless it was a plain success.
-func (t *teller) verdict(s *story.Step) {
+// writeBrokerResult writes the response of the broker, unless it was a plain success.
+func (w *storyWriter) writeBrokerResult(s *story.Step) {
 	e := s.Event
 	switch v := &e.Verdict; v.State {
 	case "accepted":
@@ -209,17 +223,20 @@ func (t *teller) verdict(s *story.Step) {
 		case v.Scope == "request":
 			rest += " The error applies to the whole request."
 		case e.Ack.Records > 1:
-			rest += fmt.Sprintf(" It refuses all %d records of the partition if the member does not hold one of them.", e.Ack.Records)
+			rest += fmt.Sprintf(" It refuses all %d records of the partition if the member does not hold one of them.",
+				e.Ack.Records)
 		}
-		t.row(time.Time{}, term.Alarm, "The broker refused it: "+term.Visible(v.ErrorName), rest)
+
+		w.writeRow(time.Time{}, term.Alarm, "The broker refused it: "+term.Visible(v.ErrorName), rest)
 	case "not_sent":
-		told := "."
+		suffix := "."
 		if v.ErrorName != "" {
-			told = ". The client was told " + term.Visible(v.ErrorName) + "."
+			suffix = ". The client was told " + term.Visible(v.ErrorName) + "."
 		}
-		t.row(time.Time{}, term.Alarm, "The broker did not receive it", told)
+		w.writeRow(time.Time{}, term.Alarm, "The broker did not receive it", suffix)
 	default:
-		t.row(time.Time{}, term.Alarm, "No response was seen", " ("+term.Visible(words(v.Reason))+"). The broker may have applied it or not.")
+		w.writeRow(time.Time{}, term.Alarm, "No response was seen",
+			" ("+term.Visible(underscoresToSpaces(v.Reason))+"). The broker may have applied it or not.")
 	}
 }
 
@@ -230,10 +247,11 @@ func policyText(a *event.Action, s *story.Step, offset int64) string {
 	if edit == nil && (len(a.Ranges) > 0 || a.Action == "dry_run") {
 		return ""
 	}
+
 	text := "Policy " + term.Visible(a.Name)
 	switch a.Action {
 	case "dry_run":
-		text += ", in a dry run, would " + would(a, edit)
+		text += ", in a dry run, would " + describeDryRunAction(a, edit)
 	case "change":
 		if s.ForwardedAckType == "" || s.ForwardedAckType == s.ClientAckType {
 			return ""
@@ -260,23 +278,24 @@ func policyText(a *event.Action, s *story.Step, offset int64) string {
 		}
 	case "delay":
 		if a.ReplyMs > 0 { // the event is made before that wait, which the end of an injected fault cuts short
-			return "Policies took up to " + lasting(a.ForwardMs+a.ReplyMs)
+			return "Policies took up to " + formatMillis(a.ForwardMs+a.ReplyMs)
 		}
-		return "Policies took " + lasting(a.ForwardMs+a.ReplyMs)
+		return "Policies took " + formatMillis(a.ForwardMs+a.ReplyMs)
 	}
+
 	if a.Reason != "" {
 		text += ": " + term.Visible(a.Reason)
 	}
 	return text
 }
 
-// would says what a dry run has left undone.
-func would(a *event.Action, edit *event.EditRange) string {
+// describeDryRunAction says what a dry run has left undone.
+func describeDryRunAction(a *event.Action, edit *event.EditRange) string {
 	switch a.Would {
 	case "change":
 		return "change it to " + term.Visible(edit.To)
 	case "delay":
-		return "delay it by " + lasting(a.DelayMs)
+		return "delay it by " + formatMillis(a.DelayMs)
 	case "close":
 		return "close the connection"
 	case "answer":

@@ -1,4 +1,5 @@
-// Package render turns record histories, audit events and the status of proxies into text and JSON. Start with PrintStory and NewEventWriter.
+// Package render turns record histories, audit events and the status of proxies into text and JSON. Start with
+// PrintStory and NewEventWriter.
 package render
 
 import (
@@ -14,15 +15,15 @@ import (
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
-// teller writes one story as text.
-type teller struct {
-	of      *story.Story
-	look    term.Theme
-	columns int // width of the terminal; 0 means no line breaks
-	text    strings.Builder
-	day     string         // date of the previous row
-	hear    func(Sentence) // if set, it receives the sentences, and no text is written
-	cluster []string       // see PrintStory
+// storyWriter writes one story as text.
+type storyWriter struct {
+	story        *story.Story
+	look         term.Theme
+	columns      int // width of the terminal; 0 means no line breaks
+	text         strings.Builder
+	day          string         // date of the previous row
+	onSentence   func(Sentence) // if set, it receives the sentences, and no text is written
+	clusterFlags []string       // see PrintStory
 }
 
 // Sentence is one row of a story: a time, and a text whose first words stand out. A zero time means the time of the
@@ -37,103 +38,112 @@ type Sentence struct {
 // indent is the column where sentences begin, after the time.
 const indent = len("15:04:05.000  ")
 
-// row writes a sentence with its time. A zero time means the time of the previous row.
-func (t *teller) row(at time.Time, s term.Style, lead, rest string) {
-	if t.hear != nil {
-		t.hear(Sentence{at, s == term.Red || s == term.Alarm, lead, rest})
+// writeRow writes a sentence with its time. A zero time means the time of the previous row.
+func (w *storyWriter) writeRow(at time.Time, style term.Style, lead, rest string) {
+	if w.onSentence != nil {
+		w.onSentence(Sentence{At: at, Bad: style == term.Red || style == term.Alarm, Lead: lead, Rest: rest})
 		return
 	}
+
 	when := ""
 	if !at.IsZero() {
-		if day := at.Local().Format(time.DateOnly); day != t.day {
-			t.day = day
-			t.text.WriteString(t.look.Paint(term.Dim, day) + "\n")
+		if day := at.Local().Format(time.DateOnly); day != w.day {
+			w.day = day
+			w.text.WriteString(w.look.Paint(term.Dim, day) + "\n")
 		}
 		when = at.Local().Format("15:04:05.000")
 	}
-	t.text.WriteString(t.look.Paint(term.Dim, when) + strings.Repeat(" ", indent-len(when)))
-	t.sentence(indent, s, lead, rest)
+
+	w.text.WriteString(w.look.Paint(term.Dim, when) + strings.Repeat(" ", indent-len(when)))
+	w.writeWrapped(indent, style, lead, rest)
 }
 
-// sentence writes text from column from on, and breaks lines that do not fit the terminal.
-func (t *teller) sentence(from int, s term.Style, lead, rest string) {
+// writeWrapped writes text from column from on, and breaks lines that do not fit the terminal.
+func (w *storyWriter) writeWrapped(from int, style term.Style, lead, rest string) {
 	at := from + utf8.RuneCountInString(lead)
-	t.text.WriteString(t.look.Paint(s, lead))
+	w.text.WriteString(w.look.Paint(style, lead))
 	for i, word := range strings.Fields(rest) {
 		n := utf8.RuneCountInString(word)
 		switch {
-		case at == from || i == 0 && rest[0] != ' ':
-		case t.columns > 0 && at+1+n > t.columns:
-			t.text.WriteString("\n" + strings.Repeat(" ", from))
+		case at == from || (i == 0 && rest[0] != ' '):
+		case w.columns > 0 && at+1+n > w.columns:
+			w.text.WriteString("\n" + strings.Repeat(" ", from))
 			at = from
 		default:
-			t.text.WriteByte(' ')
+			w.text.WriteByte(' ')
 			at++
 		}
-		t.text.WriteString(word)
+
+		w.text.WriteString(word)
 		at += n
 	}
-	t.text.WriteByte('\n')
+
+	w.text.WriteByte('\n')
 }
 
-// story returns the whole story: the state, what happened, what comes next, and what the log lacks.
-func (t *teller) story() string {
-	s := t.of
-	r := &t.of.Record
+// renderStory returns the whole story: the state, what happened, what comes next, and what the log lacks.
+func (w *storyWriter) renderStory() string {
+	s := w.story
+	r := &w.story.Record
 	topic := r.Topic
 	if topic == "" {
 		topic = r.TopicID
 	}
-	t.limits(s.Limits, s.Proxies)
+
+	w.writeLimits(s.Limits, s.Proxies)
 	title := fmt.Sprintf("%s/%d/%d", term.Visible(topic), r.Partition, r.Offset)
-	t.text.WriteString(t.look.Paint(term.Bold, title) + " in group " + term.Visible(r.Group) + ": " + t.look.Paint(stateWords[s.State].style, Headline(s)) + "\n")
-	t.sentence(0, term.Plain, "", summary(s))
-	t.text.WriteByte('\n')
-	t.timeline(s)
-	t.text.WriteByte('\n')
-	t.sentence(0, term.Plain, "", Next(s))
+	w.text.WriteString(w.look.Paint(term.Bold, title) + " in group " + term.Visible(r.Group) + ": " +
+		w.look.Paint(stateLabels[s.State].style, Headline(s)) + "\n")
+	w.writeWrapped(0, term.Plain, "", summarizeStory(s))
+	w.text.WriteByte('\n')
+	w.writeTimeline(s)
+	w.text.WriteByte('\n')
+	w.writeWrapped(0, term.Plain, "", DescribeOutlook(s))
+
 	if s.State == story.DeadLettered && s.DeadLetter.State != event.LetterExisting {
-		t.letterCommand()
+		w.writeDLQInspectCommand()
 	}
-	for i, l := range s.Gaps {
+
+	for i, gap := range s.Gaps {
 		if i == 0 {
-			t.text.WriteString("\n" + t.look.Paint(term.Yellow, "Not in the log:") + "\n")
+			w.text.WriteString("\n" + w.look.Paint(term.Yellow, "Not in the log:") + "\n")
 		}
-		t.text.WriteString("  ")
-		t.sentence(2, term.Plain, "", Lack(l))
+		w.text.WriteString("  ")
+		w.writeWrapped(2, term.Plain, "", DescribeGap(gap))
 	}
+
 	if len(s.Proxies) > 0 {
-		t.text.WriteByte('\n')
-		t.sentence(0, term.Plain, "", Coverage(s.Proxies))
+		w.text.WriteByte('\n')
+		w.writeWrapped(0, term.Plain, "", DescribeCoverage(s.Proxies))
 	}
-	return t.text.String()
+	return w.text.String()
 }
 
-// Lack describes a gap in the log.
-func Lack(l coverage.Gap) string {
-	text := term.Visible(l.What)
-	if l.Proxy != "" && !strings.Contains(l.What, " of "+l.Proxy) {
-		text += " (proxy " + term.Visible(l.Proxy) + ")"
+// DescribeGap describes a gap in the log.
+func DescribeGap(gap coverage.Gap) string {
+	text := term.Visible(gap.What)
+	if gap.Proxy != "" && !strings.Contains(gap.What, " of "+gap.Proxy) {
+		text += " (proxy " + term.Visible(gap.Proxy) + ")"
 	}
-	return text + span(l)
+	return text + gapPeriodClause(gap)
 }
 
-func span(l coverage.Gap) string {
+func gapPeriodClause(gap coverage.Gap) string {
 	switch {
-	case l.From.IsZero() && l.To.IsZero():
+	case gap.From.IsZero() && gap.To.IsZero():
 		return ""
-	case l.From.IsZero():
-		return ", before " + moment(l.To)
-	case l.To.IsZero():
-		return ", from " + moment(l.From) + " on"
-	case moment(l.From) == moment(l.To):
-		return ", at " + moment(l.From)
+	case gap.From.IsZero():
+		return ", before " + formatLocalTime(gap.To)
+	case gap.To.IsZero():
+		return ", from " + formatLocalTime(gap.From) + " on"
+	case formatLocalTime(gap.From) == formatLocalTime(gap.To):
+		return ", at " + formatLocalTime(gap.From)
 	}
-	return ", between " + moment(l.From) + " and " + moment(l.To)
+	return ", between " + formatLocalTime(gap.From) + " and " + formatLocalTime(gap.To)
 }
 
-// summary returns the story in one sentence.
-func summary(s *story.Story) string {
+// summarizeStory returns the story in one sentence.
+func summarizeStory(s *story.Story) string {
 	first := s.Events[0].At()
 	last := s.Events[len(s.Events)-1].At()
 	n := len(s.Deliveries)
@@ -143,82 +153,87 @@ func summary(s *story.Story) string {
 	} else if n < 3 {
 		times = []string{"", "Delivered once", "Delivered twice"}[n]
 	}
-	text := times + ", to " + recipients(s.Deliveries) + within(first, last)
+
+	text := times + ", to " + describeRecipients(s.Deliveries) + elapsedClause(first, last)
 	if s.ByClock {
 		text += ". Delivery counts do not tell the order, so the clocks of the proxies were used"
 	}
 	return text + "."
 }
 
-// list joins names: "a, b and c".
-func list(names []string) string {
+// joinWithAnd joins names: "a, b and c".
+func joinWithAnd(names []string) string {
 	if n := len(names) - 1; n > 0 {
 		return strings.Join(names[:n], ", ") + " and " + names[n]
 	}
 	return strings.Join(names, "")
 }
 
-// timeline writes the deliveries in their order, each with its steps. A member can still acknowledge a record when the
-// next member already has it: such a step comes later.
-func (t *teller) timeline(s *story.Story) {
-	var waiting []entry
+// writeTimeline writes the deliveries in their order, each with its steps. A member can still acknowledge a record when
+// the next member already has it: such a step comes later.
+func (w *storyWriter) writeTimeline(s *story.Story) {
+	var waiting []timelineEntry
 	for _, stretch := range s.FoldedDeliveries() {
 		if stretch.Omitted {
 			omitted := OmittedDeliveries(stretch.Items)
-			t.row(omitted.At, term.Bold, omitted.Lead, omitted.Rest)
+			w.writeRow(omitted.At, term.Bold, omitted.Lead, omitted.Rest)
 			continue
 		}
+
 		for i, d := range stretch.Items {
-			t.delivery(d)
-			waiting = append(waiting, entriesOf(d)...)
-			slices.SortStableFunc(waiting, func(a, b entry) int { return a.steps[0].At.Compare(b.steps[0].At) })
+			w.writeDelivery(d)
+			waiting = append(waiting, timelineEntries(d)...)
+			slices.SortStableFunc(waiting, func(a, b timelineEntry) int { return a.steps[0].At.Compare(b.steps[0].At) })
 			var next *story.Delivery
 			if i+1 < len(stretch.Items) {
 				next = stretch.Items[i+1]
 			}
-			for len(waiting) > 0 && !comesAfter(&waiting[0].steps[0], d, next) {
-				t.entry(waiting[0])
+			for len(waiting) > 0 && !belongsAfterNextDelivery(&waiting[0].steps[0], d, next) {
+				w.writeEntry(waiting[0])
 				waiting = waiting[1:]
 			}
 		}
 	}
 }
 
-// comesAfter reports whether a step is shown after next, the delivery that follows d. The clocks of two proxies may differ, so between them it moves only an acknowledgement that came too late.
-func comesAfter(step *story.Step, d, next *story.Delivery) bool {
+// belongsAfterNextDelivery reports whether a step is shown after next, the delivery that follows d. The clocks of two
+// proxies may differ, so between them it moves only an acknowledgement that came too late.
+func belongsAfterNextDelivery(step *story.Step, d, next *story.Delivery) bool {
 	if next == nil || !next.Began().After(d.Began()) || !step.At.After(next.Began()) {
 		return false
 	}
 	return step.Late || next.To.Origin() == d.To.Origin()
 }
 
-// delivery writes which member received the record.
-func (t *teller) delivery(d *story.Delivery) {
+// writeDelivery writes which member received the record.
+func (w *storyWriter) writeDelivery(d *story.Delivery) {
 	lead := "Delivered"
-	rest := " to " + who(d.To)
+	rest := " to " + describeClient(d.To)
 	if d.Count > 0 {
 		lead = fmt.Sprintf("Delivery %d", d.Count)
 	}
-	if len(t.of.Proxies) > 1 {
+	if len(w.story.Proxies) > 1 {
 		rest += " through " + term.Visible(coverage.ProxyOf(d.To.Origin()))
 	}
+
 	switch {
 	case d.At.IsZero():
 		rest += " earlier; the log does not say when"
 	case d.Lock > 0:
-		rest += ", locked for " + duration(d.Lock)
+		rest += ", locked for " + formatDuration(d.Lock)
 	}
-	t.row(d.Began(), term.Bold, lead, rest+".")
+	w.writeRow(d.Began(), term.Bold, lead, rest+".")
 }
 
-// who names a client, with its principal and address.
-func who(e *story.Event) string {
+// describeClient names a client, with its principal and address.
+func describeClient(e *story.Event) string {
 	var known []string
 	for _, text := range []string{e.Actor.Principal, e.Actor.Address} {
 		if text != "" {
 			known = append(known, term.Visible(text))
 		}
 	}
+
 	if e.Actor.AddressSource == "omitted" {
 		known = append(known, "address not logged")
 	}
@@ -228,8 +243,8 @@ func who(e *story.Event) string {
 	return term.Visible(e.Client()) + " (" + strings.Join(known, ", ") + ")"
 }
 
-// duration formats a time span with about three digits.
-func duration(d time.Duration) string {
+// formatDuration formats a time span with about three digits.
+func formatDuration(d time.Duration) string {
 	switch {
 	case d < 10*time.Millisecond:
 		return fmt.Sprintf("%.1f ms", float64(d)/float64(time.Millisecond))
@@ -243,10 +258,12 @@ func duration(d time.Duration) string {
 	return fmt.Sprintf("%d h %d min", int(d.Hours()), int(d.Minutes())%60)
 }
 
-func lasting(ms float64) string { return duration(time.Duration(ms * float64(time.Millisecond))) }
+func formatMillis(ms float64) string {
+	return formatDuration(time.Duration(ms * float64(time.Millisecond)))
+}
 
-// words turns a name of the log, such as lock_timeout, into words.
-func words(name string) string { return strings.ReplaceAll(name, "_", " ") }
+// underscoresToSpaces turns a name of the log, such as lock_timeout, into words.
+func underscoresToSpaces(name string) string { return strings.ReplaceAll(name, "_", " ") }
 
 // DemoInstance is the name of the proxy of "ackproxy demo" in the audit log.
 const DemoInstance = "demo"

@@ -36,8 +36,17 @@ type ExplainedUndelivered struct {
 
 // ExplainUndelivered returns the JSON form of a record without a delivery.
 func ExplainUndelivered(u *story.Undelivered) ExplainedUndelivered {
-	out := ExplainedUndelivered{Record: u.Record, State: NoDelivery, Events: []json.RawMessage{}, Lacks: append([]coverage.Gap{}, u.Gaps...),
-		Proxies: u.Log.Proxies(), Reason: u.Reason(), Text: strings.Join(whyUndelivered(u), " "), Limits: describeLimits(u.Limits(), u.Log.Proxies())}
+	out := ExplainedUndelivered{
+		Record:  u.Record,
+		State:   NoDelivery,
+		Events:  []json.RawMessage{},
+		Lacks:   append([]coverage.Gap{}, u.Gaps...),
+		Proxies: u.Log.Proxies(),
+		Reason:  u.Reason(),
+		Text:    strings.Join(describeUndeliveredReason(u), " "),
+		Limits:  describeLimits(u.Limits(), u.Log.Proxies()),
+	}
+
 	if u.Oldest != nil {
 		out.OldestUnsettled = &u.Oldest.Record.Offset
 	}
@@ -68,40 +77,48 @@ var reasonHeadlines = map[story.Reason]string{
 // be empty.
 func PrintUndelivered(w io.Writer, u *story.Undelivered, command string) error {
 	const maxLacks = 5
-	t := &teller{look: term.DetectTheme(term.IsTerminal(w), os.Getenv), columns: term.Columns(w)}
+	t := &storyWriter{look: term.DetectTheme(term.IsTerminal(w), os.Getenv), columns: term.Columns(w)}
 	r := &u.Record
-	t.limits(u.Limits(), u.Log.Proxies())
-	t.text.WriteString(t.look.Paint(term.Bold, fmt.Sprintf("%s/%d/%d", term.Visible(cmp.Or(r.Topic, r.TopicID)), r.Partition, r.Offset)))
+	t.writeLimits(u.Limits(), u.Log.Proxies())
+	t.text.WriteString(t.look.Paint(term.Bold,
+		fmt.Sprintf("%s/%d/%d", term.Visible(cmp.Or(r.Topic, r.TopicID)), r.Partition, r.Offset)))
+
 	if r.Group != "" {
 		t.text.WriteString(" in group " + term.Visible(r.Group))
 	}
+
 	t.text.WriteString(": " + t.look.Paint(term.Yellow, reasonHeadlines[u.Reason()]) + "\n")
-	for _, sentence := range whyUndelivered(u) {
-		t.sentence(0, term.Plain, "", sentence)
+	for _, sentence := range describeUndeliveredReason(u) {
+		t.writeWrapped(0, term.Plain, "", sentence)
 	}
+
 	if command != "" {
 		t.text.WriteString("This command shows the history of that offset:\n  " + command + "\n")
 	}
-	for i, l := range u.Gaps[:min(len(u.Gaps), maxLacks)] {
+
+	for i, gap := range u.Gaps[:min(len(u.Gaps), maxLacks)] {
 		if i == 0 {
-			t.text.WriteString("\n" + t.look.Paint(term.Yellow, "A delivery may be among what is not in the log:") + "\n")
+			t.text.WriteString("\n" + t.look.Paint(term.Yellow, "A delivery may be among what is not in the log:") +
+				"\n")
 		}
 		t.text.WriteString("  ")
-		t.sentence(2, term.Plain, "", Lack(l))
+		t.writeWrapped(2, term.Plain, "", DescribeGap(gap))
 	}
+
 	if more := len(u.Gaps) - maxLacks; more > 0 {
 		fmt.Fprintf(&t.text, "  and %d more gaps, which -o json lists\n", more)
 	}
 	if proxies := u.Log.Proxies(); len(proxies) > 0 && r.Group != "" {
 		t.text.WriteByte('\n')
-		t.sentence(0, term.Plain, "", Coverage(proxies))
+		t.writeWrapped(0, term.Plain, "", DescribeCoverage(proxies))
 	}
+
 	_, err := io.WriteString(w, t.text.String())
 	return err
 }
 
-// whyUndelivered returns the evidence for the reason, and what follows from it.
-func whyUndelivered(u *story.Undelivered) []string {
+// describeUndeliveredReason returns the evidence for the reason, and what follows from it.
+func describeUndeliveredReason(u *story.Undelivered) []string {
 	source := u.Source
 	switch u.Reason() {
 	case story.NoSuchOffset:
@@ -112,7 +129,8 @@ func whyUndelivered(u *story.Undelivered) []string {
 	case story.NotARecord:
 		return []string{"The offset has the marker of a transaction, or its record was compacted away."}
 	case story.Expired:
-		return append([]string{fmt.Sprintf("The partition now begins at offset %d.", source.Start)}, position(u)...)
+		return append([]string{fmt.Sprintf("The partition now begins at offset %d.", source.Start)},
+			describeGroupProgress(u)...)
 	case story.NoSuchGroup:
 		if u.Group.OtherType {
 			return []string{"The name belongs to a consumer group, or to another type of group that is not a share group. Such a group acknowledges no single records."}
@@ -125,14 +143,15 @@ func whyUndelivered(u *story.Undelivered) []string {
 		if len(names) == 0 {
 			return []string{"Check the name."}
 		}
-		return []string{"Check the name. Groups of this partition include " + list(names) + "."}
+		return []string{"Check the name. Groups of this partition include " + joinWithAnd(names) + "."}
 	case story.Aborted:
 		if !u.Group.ReadCommitted() {
 			return []string{"A group with share.isolation.level=read_committed never gets such a record. This group has passed it; its settings cannot be read."}
 		}
 		return []string{"The group has share.isolation.level=read_committed, so it never gets this record."}
 	case story.OpenTransaction:
-		return []string{fmt.Sprintf("A producer's transaction is open since offset %d. The group has share.isolation.level=read_committed, so it gets nothing from there on until the transaction ends.", source.StableEnd)}
+		return []string{fmt.Sprintf("A producer's transaction is open since offset %d. The group has share.isolation.level=read_committed, so it gets nothing from there on until the transaction ends.",
+			source.StableEnd)}
 	case story.NoGroup:
 		return []string{"The record is in the topic. Neither the log nor the brokers name a group for its partition. The brokers show only the groups that you may describe."}
 	case story.NotStarted:
@@ -143,40 +162,51 @@ func whyUndelivered(u *story.Undelivered) []string {
 		if u.Group.Assigned {
 			text += " A member has the partition."
 		}
-		return append([]string{text}, startOfNewGroup(u)...)
+		return append([]string{text}, describeAutoOffsetReset(u)...)
 	case story.NoMembers:
-		return append(position(u), "The record stays in the topic until a member of the group subscribes to it.")
+		return append(describeGroupProgress(u),
+			"The record stays in the topic until a member of the group subscribes to it.")
 	case story.Paused:
-		return append(position(u), "A pause does not count as a delivery attempt.")
+		return append(describeGroupProgress(u), "A pause does not count as a delivery attempt.")
 	case story.Blocked:
 		limit := "share.partition.max.record.locks"
 		if u.Group != nil && u.Group.Window > 0 {
 			limit = fmt.Sprintf("%d offsets (%s)", u.Group.Window, limit)
 		}
-		return append(position(u), fmt.Sprintf("The broker delivers only a window of %s, which begins at offset %d until that is settled.", limit, u.Oldest.Record.Offset))
+		return append(describeGroupProgress(u),
+			fmt.Sprintf("The broker delivers only a window of %s, which begins at offset %d until that is settled.",
+				limit, u.Oldest.Record.Offset))
 	case story.Passed:
-		return append(position(u), howPassed(u)...)
+		return append(describeGroupProgress(u), describePossibleSkipCauses(u)...)
 	}
+
 	if u.Progress.Started() {
-		return position(u)
+		return describeGroupProgress(u)
 	}
-	return append(position(u), "The log has no delivery to this group from the partition. If its members do not use these proxies, they may hold the record already.")
+
+	return append(describeGroupProgress(u),
+		"The log has no delivery to this group from the partition. If its members do not use these proxies, they may hold the record already.")
 }
 
-// position says how far the group has come, by the log and by the brokers.
-func position(u *story.Undelivered) (sentences []string) {
+// describeGroupProgress says how far the group has come, by the log and by the brokers.
+func describeGroupProgress(u *story.Undelivered) (sentences []string) {
 	if p := u.Progress; p.Started() {
 		switch offset := u.Record.Offset; {
 		case p.Highest.Offset < offset:
-			sentences = append(sentences, fmt.Sprintf("The highest offset that the group got is %d, at %s.", p.Highest.Offset, moment(p.Highest.At)))
+			sentences = append(sentences, fmt.Sprintf("The highest offset that the group got is %d, at %s.",
+				p.Highest.Offset, formatLocalTime(p.Highest.At)))
 		case p.Lowest.Offset > offset:
-			sentences = append(sentences, fmt.Sprintf("The group's deliveries in the log begin with offset %d, at %s.", p.Lowest.Offset, moment(p.Lowest.At)))
+			sentences = append(sentences, fmt.Sprintf("The group's deliveries in the log begin with offset %d, at %s.",
+				p.Lowest.Offset, formatLocalTime(p.Lowest.At)))
 		default:
 			sentences = append(sentences, "The log has deliveries of earlier and of later offsets.")
 		}
 	}
+
 	if g := u.Group; g != nil && g.Deleted > 0 {
-		sentences = append(sentences, fmt.Sprintf("The broker says that %d offsets were deleted before the group had settled them. Its lag is %d.", g.Deleted, *g.Lag))
+		sentences = append(sentences,
+			fmt.Sprintf("The broker says that %d offsets were deleted before the group had settled them. Its lag is %d.",
+				g.Deleted, *g.Lag))
 	} else if g != nil && g.Lag != nil && *g.Lag == 0 { // the stored start offset may be behind, and would only confuse
 		sentences = append(sentences, "The broker says that the group has settled all of the partition: its lag is 0.")
 	} else if g != nil && g.Started {
@@ -186,23 +216,26 @@ func position(u *story.Undelivered) (sentences []string) {
 		}
 		sentences = append(sentences, text+".")
 	}
+
 	if s := u.Oldest; s != nil {
 		through := ""
 		if len(u.Log.Proxies()) > 1 {
 			through = " through " + term.Visible(coverage.ProxyOf(s.Last.To.Origin()))
 		}
-		sentences = append(sentences, fmt.Sprintf("The oldest unsettled offset is %d (%s). %s got it at %s%s.", s.Record.Offset, Headline(s),
-			term.Visible(s.Last.To.Client()), moment(s.Last.Began()), through))
+		sentences = append(sentences,
+			fmt.Sprintf("The oldest unsettled offset is %d (%s). %s got it at %s%s.", s.Record.Offset, Headline(s),
+				term.Visible(s.Last.To.Client()), formatLocalTime(s.Last.Began()), through))
 	}
 	return sentences
 }
 
-// howPassed names the ways in which a group gets beyond a record without an event about it.
-func howPassed(u *story.Undelivered) []string {
+// describePossibleSkipCauses names the ways in which a group gets beyond a record without an event about it.
+func describePossibleSkipCauses(u *story.Undelivered) []string {
 	unseen := "a member got it without these proxies, or while they wrote to another log"
 	if len(u.Gaps) > 0 {
 		unseen = "its audit events are missing from the log, or " + unseen
 	}
+
 	if p := u.Progress; p.Started() && p.Lowest.Offset < u.Record.Offset {
 		text := "Either the group's offsets were reset, or " + unseen
 		if u.Source == nil || u.Source.Content == story.ContentUnknown {
@@ -210,6 +243,7 @@ func howPassed(u *story.Undelivered) []string {
 		}
 		return []string{text + "."}
 	}
+
 	text := "Either the group began after this record, or its offsets were reset, or " + unseen
 	if len(u.Log.Streams) > 0 {
 		begin := u.Log.Streams[0].From
@@ -218,17 +252,19 @@ func howPassed(u *story.Undelivered) []string {
 				begin = s.From
 			}
 		}
-		text += " or before " + moment(begin) + ", when the log begins"
+		text += " or before " + formatLocalTime(begin) + ", when the log begins"
 	}
-	return append([]string{text + "."}, startOfNewGroup(u)...)
+
+	return append([]string{text + "."}, describeAutoOffsetReset(u)...)
 }
 
-func startOfNewGroup(u *story.Undelivered) []string {
+func describeAutoOffsetReset(u *story.Undelivered) []string {
 	switch {
 	case u.Group == nil || u.Group.OffsetReset == "":
 		return []string{"By default, a new group begins at the end of a partition (share.auto.offset.reset)."}
 	case u.Group.OffsetReset == "earliest":
 		return nil
 	}
-	return []string{"The group has share.auto.offset.reset=" + term.Visible(u.Group.OffsetReset) + ", so it skips what is older when it begins."}
+	return []string{"The group has share.auto.offset.reset=" + term.Visible(u.Group.OffsetReset) +
+		", so it skips what is older when it begins."}
 }
