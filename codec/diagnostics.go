@@ -15,7 +15,7 @@ type diagnostics struct {
 // pathSegment is one name in a path.
 type pathSegment struct {
 	name  string
-	index int // of the current element; -1: not inside an element
+	index int // the position of the current element; -1: not inside an element
 }
 
 // recordProblem stores a problem if it is the first one of its kind. A problem that brokers refuse replaces one that

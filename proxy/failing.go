@@ -14,7 +14,7 @@ const failingStreakLength = 3
 
 // failureStreaks counts the decisions of each policy that have failed since its last good one.
 type failureStreaks struct {
-	byPolicy sync.Map // of *atomic.Int64
+	byPolicy sync.Map // the values are *atomic.Int64
 }
 
 // recordResult extends or resets a policy's streak after a decision or a probe. A plugin that is down starts afresh

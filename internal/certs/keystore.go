@@ -22,8 +22,8 @@ import (
 // Secrets has what a properties file says about one certificate or key file, beyond its path.
 type Secrets struct {
 	Inline        string // PEM text that replaces the file; the path then only names it in messages
-	StorePassword string // of a JKS or PKCS #12 store
-	KeyPassword   string // of a private key; in a JKS store, the default is StorePassword
+	StorePassword string // opens a JKS or PKCS #12 store
+	KeyPassword   string // decrypts a private key; in a JKS store, the default is StorePassword
 
 	Origin Origin // the zero value if no properties file is involved
 }

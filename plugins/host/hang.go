@@ -46,7 +46,7 @@ func (s *session) endIfDecisionsHang(timeout time.Duration) {
 type hangState struct {
 	missed int     // decisions whose deadline has passed
 	checks int     // since the second of them
-	group  *string // of the oldest request without a response; nil: none is known
+	group  *string // the group of the oldest request without a response; nil: none is known
 }
 
 func (d *decisionStream) countMissedDeadline() {

@@ -10,7 +10,7 @@ const (
 	// reserved for returning the verdict before the chain's deadline; at most a tenth of the available time
 	verdictMargin    = 100 * time.Millisecond
 	unlimitedTimeout = time.Hour
-	minStepTimeout   = 50 * time.Millisecond // for producing and for the spool, even if less is left of a lock
+	minStepTimeout   = 50 * time.Millisecond // time to produce and to spool, even if less is left of a lock
 )
 
 // computeTimeouts returns how long it may take to create and produce the dead letters of a request, and then how long

@@ -154,6 +154,6 @@ func batchSizeThatFitsLock(v *ledger.View, t *ledger.Topic, pace *ledger.Sample)
 		brokers = max(brokers, len(s.Member.Routes))
 	}
 	fitting := float64(cmp.Or(t.Lock, ledger.DefaultLock)) / (headroom * pace.TimePerRecord() * float64(2*brokers))
-	const usualLimit = 500 // of the clients
+	const usualLimit = 500 // the clients' default
 	return int64(min(max(fitting, pace.TimePerBatch()/pace.TimePerRecord(), 1), usualLimit))
 }

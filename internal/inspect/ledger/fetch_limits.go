@@ -51,7 +51,7 @@ func (v *View) ProxiesServing(group string, from, to micros.Time) (proxies []str
 		}
 	}
 
-	// of idle members, only the latest time is known
+	// Only the latest time is known for idle members.
 	if groupActivity := v.Activities[group]; groupActivity != nil && to >= v.End {
 		for proxy, at := range groupActivity.proxies {
 			if at >= from {

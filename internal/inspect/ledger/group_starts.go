@@ -48,7 +48,7 @@ func (l *ledgerState) groupStarts() map[string]groupStart {
 
 // OffsetLookupTimes returns the times for which a view needs the partitions' end offsets from the brokers.
 func (l *ledgerState) OffsetLookupTimes() []time.Time {
-	const maxTimes = 10 // of each kind, because each time costs a request
+	const maxTimes = 10 // per kind, because each time costs a request
 	var logged, delivered, startedUp []micros.Time
 	for _, b := range l.groupStarts() {
 		logged = append(logged, b.loggedSince)

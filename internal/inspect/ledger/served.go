@@ -12,7 +12,7 @@ import (
 // This file tells which groups a gap in the log may be about. The result must not depend on the group that a report
 // selects.
 
-const maxServedGroups = 1000 // of one run
+const maxServedGroups = 1000 // per proxy run
 
 // groupTimes has groups with the time of their latest event.
 type groupTimes map[string]micros.Time

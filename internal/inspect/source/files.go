@@ -22,7 +22,7 @@ type fileList struct {
 	unread   []*File
 
 	current *File
-	title   string // of the current file, for messages
+	title   string // names the current file in messages
 	file    io.ReadCloser
 	lines   *reader
 }

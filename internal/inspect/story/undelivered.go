@@ -17,7 +17,7 @@ const (
 	NoSuchOffset Reason = "no_such_offset" // the topic has no such partition, or it ends before the offset
 	NotARecord   Reason = "no_record"      // the offset has a transaction marker, or its record was compacted away
 	Expired      Reason = "expired"        // the topic no longer has the offset
-	// its transaction was aborted, and the group reads only committed records
+	// The record's transaction was aborted, and the group reads only committed records
 	Aborted Reason = "aborted"
 	// the group reads only committed records, and a transaction is open at or before it
 	OpenTransaction Reason = "open_transaction"

@@ -156,7 +156,7 @@ func (e tokenEndpoint) fetchToken(ctx context.Context) (none credential[string],
 	}
 
 	token, err := c.Token(context.WithValue(ctx, oauth2.HTTPClient, client))
-	// its text has the whole body, which may repeat the secret
+	// The error's text has the whole body, which may repeat the secret
 	if refused, ok := errors.AsType[*oauth2.RetrieveError](err); ok {
 		return none, fmt.Errorf("status %d, error %.60q", refused.Response.StatusCode, refused.ErrorCode)
 	}

@@ -30,7 +30,7 @@ const (
 	HeaderHops          = "ackproxy.dlq.hops" // how often the record has been dead-lettered, including this time
 	HeaderTime          = "ackproxy.dlq.time" // RFC 3339, in UTC, with milliseconds
 	HeaderTopicID       = "ackproxy.topic.id"
-	HeaderTimestamp     = "ackproxy.timestamp" // of the original record, in milliseconds since 1970
+	HeaderTimestamp     = "ackproxy.timestamp" // the original record's time, in milliseconds since 1970
 	HeaderTimestampType = "ackproxy.timestamp.type"
 	HeaderMember        = "ackproxy.member"
 	HeaderClientID      = "ackproxy.client-id"

@@ -28,7 +28,7 @@ type Info struct {
 	Message       string
 	Hops          int
 	Time          time.Time // when the record was dead-lettered
-	Timestamp     time.Time // of the original record
+	Timestamp     time.Time // the original record's time
 	AppendTime    bool      // Timestamp was set by the broker
 
 	Member, ClientID, Principal, API, AuditRef string
@@ -36,8 +36,8 @@ type Info struct {
 	Payload Payload
 	Missing string
 
-	Version int    // of the format; 0: the dead letter does not name it, and has version 1
-	Key     string // of the record; Read cannot set it, since it is not a header
+	Version int    // the format's version; 0: the dead letter does not name it, and has version 1
+	Key     string // the record's key; Read cannot set it, since it is not a header
 }
 
 // Read reads the headers of a dead letter from any tool. isDeadLetter reports whether there are headers of ackproxy or

@@ -40,7 +40,7 @@ type Row struct {
 	Payload string    `json:"payload"`
 	Letters int       `json:"letters"`
 	IDs     int       `json:"ids"`   // number of different ids; each dead letter without an id counts
-	Bytes   int64     `json:"bytes"` // of keys and values
+	Bytes   int64     `json:"bytes"` // the size of keys and values
 	MaxHops int       `json:"max_hops"`
 	Oldest  time.Time `json:"oldest"` // when the oldest one was dead-lettered
 	Newest  time.Time `json:"newest"`

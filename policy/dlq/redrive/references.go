@@ -18,7 +18,7 @@ import (
 type sourceRecord struct {
 	offset    int64
 	partition int32
-	checksum  uint32 // of the key and value that a broker has copied; 0: unknown
+	checksum  uint32 // covers the key and value that a broker has copied; 0: unknown
 }
 
 func (dead *deadLetter) sourceRecord() sourceRecord {
@@ -29,7 +29,7 @@ func (dead *deadLetter) sourceRecord() sourceRecord {
 type reference struct {
 	sourceRecord
 	failedAt  int64 // milliseconds since 1970; not positive: unknown
-	timestamp int64 // of the record, in milliseconds since 1970; not positive: unknown
+	timestamp int64 // the record's time, in milliseconds since 1970; not positive: unknown
 	origin    unique.Handle[referenceOrigin]
 }
 

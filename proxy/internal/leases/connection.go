@@ -21,7 +21,7 @@ type Connection struct {
 	lastMark uint64                // counter; each call that marks partitions takes the next number
 	lapses   []policy.Lapse        // reports to send when the lock is released
 	ended    bool
-	served   []*Member // of other connections, for which this one has carried requests; each change makes a new list
+	served   []*Member // members of other connections whose requests this one has carried; copied on each change
 }
 
 // memberKey identifies a member.

@@ -11,7 +11,7 @@ import (
 
 // Sizes in bytes.
 const (
-	BufferSize    = 64 << 10  // of the buffer that a half reads into
+	BufferSize    = 64 << 10  // bytes in the buffer that a half reads into
 	CopyThreshold = 256 << 10 // if more than this is left of a frame, it is copied through a larger buffer
 )
 

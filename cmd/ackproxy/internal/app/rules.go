@@ -92,8 +92,8 @@ type auditedRule struct {
 }
 
 func groupsIfShortEnough(groups []pattern.Pattern) []pattern.Pattern {
-	const mostBytes = 256
-	if encoded, _ := json.Marshal(groups); len(encoded) > mostBytes { // it cannot fail
+	const maxBytes = 256
+	if encoded, _ := json.Marshal(groups); len(encoded) > maxBytes { // it cannot fail
 		return nil
 	}
 	return groups

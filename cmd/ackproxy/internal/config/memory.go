@@ -118,7 +118,7 @@ func (b *budgets) listActive() []budget {
 // readBudgets returns the budgets of the configuration, or with defaults those that it would have if none were set.
 func (l *loader) readBudgets(defaults bool) *budgets {
 	usual := Defaults().Protocol
-	usualLetters, _ := dlq.ParseWithUpstream(nil, l.config.Upstream.Client()) // the defaults are valid
+	defaultDLQ, _ := dlq.ParseWithUpstream(nil, l.config.Upstream.Client()) // the defaults are valid
 	read := func(path string, set bool, value, otherwise int64) budget {
 		if set && !defaults {
 			return budget{path: path, bytes: value, isExplicit: true}
@@ -153,9 +153,9 @@ func (l *loader) readBudgets(defaults bool) *budgets {
 		}
 
 		d.memory = read(policySettingPath(i, "config.memory"), d.written["memory"] != nil, d.config.Memory,
-			usualLetters.Memory)
+			defaultDLQ.Memory)
 		d.maxRecord = read(policySettingPath(i, "config.max_record"), d.written["max_record"] != nil,
-			d.config.MaxRecord, usualLetters.MaxRecord)
+			d.config.MaxRecord, defaultDLQ.MaxRecord)
 		d.config.MaxRecord = d.maxRecord.bytes
 		b.dlqPolicies = append(b.dlqPolicies, d)
 	}

@@ -43,12 +43,12 @@ func NewCluster(options ...kfake.Opt) (*kfake.Cluster, error) {
 // sessionMemberID returns another id for the sessions of a member. kfake ends the sessions and locks that have the id
 // of a member that leaves. An invalid id stays, so that it is refused.
 func sessionMemberID(member *string) *string {
-	const longest = 36
-	if member == nil || *member == "" || len(*member) > longest {
+	const maxIDLength = 36
+	if member == nil || *member == "" || len(*member) > maxIDLength {
 		return member
 	}
 	sum := sha256.Sum256([]byte(*member))
-	return new(hex.EncodeToString(sum[:longest/2]))
+	return new(hex.EncodeToString(sum[:maxIDLength/2]))
 }
 
 type session struct {

@@ -63,8 +63,8 @@ type RemoteDLQ struct {
 func (RemoteDLQ) Wants(r *policy.Request) bool {
 	for i := range r.Partitions {
 		p := &r.Partitions[i]
-		for _, asked := range p.Ranges {
-			if asked.Type == policy.Reject || (asked.Type == policy.Release && anyRedelivered(p.Acquired)) {
+		for _, ackRange := range p.Ranges {
+			if ackRange.Type == policy.Reject || (ackRange.Type == policy.Release && anyRedelivered(p.Acquired)) {
 				return true
 			}
 		}

@@ -127,7 +127,7 @@ func (i *Instance) PluginPIDs(n int) (pids []int) {
 // AwaitLogLine waits for a log line whose field contains value.
 func (i *Instance) AwaitLogLine(field, value string) map[string]any {
 	i.T.Helper()
-	late := time.After(Timeout)
+	timeout := time.After(Timeout)
 	for {
 		select {
 		case l, ok := <-i.log:
@@ -137,7 +137,7 @@ func (i *Instance) AwaitLogLine(field, value string) map[string]any {
 			if s, _ := l[field].(string); strings.Contains(s, value) {
 				return l
 			}
-		case <-late:
+		case <-timeout:
 			i.T.Fatalf("no line with %s %s", field, value)
 		}
 	}
@@ -145,8 +145,8 @@ func (i *Instance) AwaitLogLine(field, value string) map[string]any {
 
 // Wait returns the exit status.
 func (i *Instance) Wait() int {
-	late := time.AfterFunc(Timeout, func() { i.Cmd.Process.Kill() })
-	defer late.Stop()
+	timeout := time.AfterFunc(Timeout, func() { i.Cmd.Process.Kill() })
+	defer timeout.Stop()
 	for range i.log {
 	}
 	i.Cmd.Wait()
@@ -219,11 +219,11 @@ func RoundTrip(t *testing.T, c net.Conn, request []byte) []byte {
 		t.Fatal(err)
 	}
 
-	answer := make([]byte, binary.BigEndian.Uint32(size))
-	if _, err := io.ReadFull(c, answer); err != nil {
+	response := make([]byte, binary.BigEndian.Uint32(size))
+	if _, err := io.ReadFull(c, response); err != nil {
 		t.Fatal(err)
 	}
-	return append(size, answer...)
+	return append(size, response...)
 }
 
 // Cluster starts an embedded broker and returns its address.

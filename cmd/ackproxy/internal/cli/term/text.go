@@ -48,13 +48,13 @@ func Visible(text string) string {
 var controlCharacters = regexp.MustCompile(`[\x7f-\x{9f}\x{200b}-\x{200f}\x{202a}-\x{202e}\x{2066}-\x{2069}]`)
 
 // JoinFirst lists the first of some names, as Visible does, and counts the others.
-func JoinFirst(names []string, most int) string {
+func JoinFirst(names []string, limit int) string {
 	var shown []string
-	for _, name := range names[:min(len(names), most)] {
+	for _, name := range names[:min(len(names), limit)] {
 		shown = append(shown, Visible(name))
 	}
 	text := strings.Join(shown, ", ")
-	if more := len(names) - most; more > 0 {
+	if more := len(names) - limit; more > 0 {
 		return fmt.Sprintf("%s and %d more", text, more)
 	}
 	return text

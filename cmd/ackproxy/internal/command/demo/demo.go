@@ -40,7 +40,7 @@ type Options struct {
 	Page    string  // address of the live page, for the screen; may be empty
 
 	Admin net.Listener    // for the live page; may be nil
-	Ports portrange.Range // of brokers, proxies and the page
+	Ports portrange.Range // the ports for brokers, proxies and the page
 
 	// Between, if set, wraps the writer that compares the audit log with the members. Tests use it to inject mistakes.
 	Between   func(comparison io.Writer) io.Writer

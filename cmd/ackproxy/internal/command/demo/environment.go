@@ -51,7 +51,7 @@ type environment struct {
 	cluster      *kfake.Cluster
 	apps         []*app.App
 	fleet        *fleetReaders // nil with one proxy
-	server       *proxy.Server // of the first proxy
+	server       *proxy.Server // the first proxy
 	leakDetector *leakDetector
 	served       []<-chan error
 }

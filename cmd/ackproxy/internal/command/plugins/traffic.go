@@ -23,7 +23,7 @@ type sample struct {
 	name    string
 	types   [3]int8
 	carrier policy.Carrier
-	epoch   int32 // of the share session: 1 is the next one, and -1 closes it
+	epoch   int32 // the share session's epoch: 1 is the next one, and -1 closes it
 }
 
 var samples = []sample{

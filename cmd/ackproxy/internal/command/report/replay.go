@@ -72,7 +72,7 @@ func (o *options) replayCommandsForFinding(
 type recovery struct {
 	Group    string         `json:"group"`
 	Topic    string         `json:"topic"`
-	Kind     ledger.Outcome `json:"kind"` // of the list
+	Kind     ledger.Outcome `json:"kind"` // the outcome of the listed records
 	Text     string         `json:"text"`
 	Commands []string       `json:"replay_commands"`
 }

@@ -25,7 +25,7 @@ type Conn struct {
 type Chunk struct {
 	Conn       *Conn
 	FromClient bool
-	Time       time.Time // of the packet that carried the bytes
+	Time       time.Time // the capture time of the packet that carried the bytes
 	Missing    int       // bytes of the stream that are missing from the capture before Data
 	Data       []byte    // valid during the call
 	End        bool      // the direction has no more data
