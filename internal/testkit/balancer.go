@@ -25,17 +25,17 @@ var HangUps = []HangUp{AtOnce, WithReset, AfterRequest, AfterAnswer}
 
 // Balancer forwards connections to a broker until the test ends. After kill, it accepts them and hangs up. With a TLS
 // configuration, it speaks TLS to both sides.
-func Balancer(t testing.TB, broker string, secure *tls.Config, way HangUp) (address string, kill func()) {
+func Balancer(t testing.TB, broker string, tlsConfig *tls.Config, way HangUp) (address string, kill func()) {
 	t.Helper()
 	var dead atomic.Bool
-	return startBalancer(t, broker, secure, way, dead.Load), func() { dead.Store(true) }
+	return startBalancer(t, broker, tlsConfig, way, dead.Load), func() { dead.Store(true) }
 }
 
 // BalancerWithDeadBrokers is like Balancer, but has three brokers in turn, of which only the last one lives.
-func BalancerWithDeadBrokers(t testing.TB, broker string, secure *tls.Config, way HangUp) (address string) {
+func BalancerWithDeadBrokers(t testing.TB, broker string, tlsConfig *tls.Config, way HangUp) (address string) {
 	t.Helper()
 	var connections int
-	return startBalancer(t, broker, secure, way, func() bool {
+	return startBalancer(t, broker, tlsConfig, way, func() bool {
 		connections++
 		return connections%3 != 0
 	})
@@ -44,7 +44,7 @@ func BalancerWithDeadBrokers(t testing.TB, broker string, secure *tls.Config, wa
 func startBalancer(
 	t testing.TB,
 	broker string,
-	secure *tls.Config,
+	tlsConfig *tls.Config,
 	way HangUp,
 	nextIsDead func() bool,
 ) (address string) {
@@ -65,14 +65,14 @@ func startBalancer(
 			if nextIsDead() {
 				now = way
 			}
-			go forwardOrHangUp(client, broker, secure, now)
+			go forwardOrHangUp(client, broker, tlsConfig, now)
 		}
 	}()
 	return listener.Addr().String()
 }
 
 // forwardOrHangUp serves one connection. An error only ends it, which its client sees.
-func forwardOrHangUp(client net.Conn, address string, secure *tls.Config, way HangUp) {
+func forwardOrHangUp(client net.Conn, address string, tlsConfig *tls.Config, way HangUp) {
 	defer client.Close()
 	if way == WithReset {
 		_ = client.(*net.TCPConn).SetLinger(0)
@@ -87,9 +87,9 @@ func forwardOrHangUp(client net.Conn, address string, secure *tls.Config, way Ha
 	}
 	defer broker.Close()
 
-	if secure != nil {
-		client = tls.Server(client, secure)
-		broker = tls.Client(broker, secure)
+	if tlsConfig != nil {
+		client = tls.Server(client, tlsConfig)
+		broker = tls.Client(broker, tlsConfig)
 	}
 
 	switch way {

@@ -52,7 +52,7 @@ func (c *Consumer) In(group string) *Consumer {
 }
 
 // Control adds a control event of the member's proxy.
-func (c Consumer) Control(at float64, members string) { c.Log.Control(c.Proxy, at, members) }
+func (c Consumer) Control(at float64, fields string) { c.Log.Control(c.Proxy, at, fields) }
 
 // Crash adds the event that reports that the member's proxy was killed.
 func (c Consumer) Crash(at float64) {
@@ -109,8 +109,8 @@ func (c Consumer) Claim(at float64, first, last int64, kind, verdict string) {
 const EmptyFetches = `"api":"ShareFetch","confirmed":true,"longest_ms":510`
 
 // Requests adds an event that counts requests. fields has the other fields of "requests".
-func (c Consumer) Requests(from, to float64, count int, members string) {
-	c.Line(event.TypeRequests, to, fmt.Sprintf(`"requests":{"from":%s,"count":%d,%s}`, c.Stamp(from), count, members))
+func (c Consumer) Requests(from, to float64, count int, fields string) {
+	c.Line(event.TypeRequests, to, fmt.Sprintf(`"requests":{"from":%s,"count":%d,%s}`, c.Stamp(from), count, fields))
 }
 
 // Unanswered adds the event about fetches of the member's group whose responses its proxy has not seen.

@@ -55,17 +55,17 @@ func (d *Delivery) heldRangesJSON(at float64) string {
 }
 
 // Ack adds an acknowledgement of all records. fields are a verdict and further fields; the default is Accepted.
-func (d *Delivery) Ack(at float64, kind string, members ...string) {
+func (d *Delivery) Ack(at float64, kind string, fields ...string) {
 	d.addAckEvent(at,
-		fmt.Sprintf(`"asked":[{"first":%d,"last":%d,"type":%q}],"forwarded":"same"`, d.First, d.Last, kind), members)
-	applied := len(members) == 0 || members[0] == Accepted
+		fmt.Sprintf(`"asked":[{"first":%d,"last":%d,"type":%q}],"forwarded":"same"`, d.First, d.Last, kind), fields)
+	applied := len(fields) == 0 || fields[0] == Accepted
 	if d.infersEnds && kind == event.AckRelease && applied && d.Count >= d.deliveryLimit() {
 		d.Lapse(at, event.ReasonReleased)
 	}
 }
 
 // AckEach is like Ack, with a type for each offset.
-func (d *Delivery) AckEach(at float64, kindOf func(offset int64) string, members ...string) {
+func (d *Delivery) AckEach(at float64, kindOf func(offset int64) string, fields ...string) {
 	var asked []string
 	first, kind := d.First, kindOf(d.First)
 	for offset := d.First + 1; offset <= d.Last+1; offset++ {
@@ -80,7 +80,7 @@ func (d *Delivery) AckEach(at float64, kindOf func(offset int64) string, members
 		}
 	}
 
-	d.addAckEvent(at, `"asked":[`+strings.Join(asked, ",")+`],"forwarded":"same"`, members)
+	d.addAckEvent(at, `"asked":[`+strings.Join(asked, ",")+`],"forwarded":"same"`, fields)
 }
 
 // Changed adds an acknowledgement whose type a policy has changed.
@@ -90,11 +90,11 @@ func (d *Delivery) Changed(at float64, asked, sent string) {
 		nil)
 }
 
-func (d *Delivery) addAckEvent(at float64, types string, members []string) {
-	if len(members) == 0 {
-		members = []string{Accepted}
+func (d *Delivery) addAckEvent(at float64, types string, fields []string) {
+	if len(fields) == 0 {
+		fields = []string{Accepted}
 	}
-	rest := strings.Join(members, ",")
+	rest := strings.Join(fields, ",")
 	if !strings.Contains(rest, `"anomalies":`) {
 		rest += `,"anomalies":[]`
 	}

@@ -143,6 +143,6 @@ func (l *Log) Written() (all []string) {
 func (l *Log) String() string { return strings.Join(l.Lines(), "") }
 
 // Control adds a control event with these fields.
-func (l *Log) Control(proxy string, at float64, members string) {
-	l.addEvent(proxy, event.TypeControl, at, 0, `"control":{`+members+`}`)
+func (l *Log) Control(proxy string, at float64, fields string) {
+	l.addEvent(proxy, event.TypeControl, at, 0, `"control":{`+fields+`}`)
 }

@@ -28,11 +28,11 @@ func (p *Proxy) Stream() string { return p.Name + "/" + p.runID() }
 func (p *Proxy) TopicID() string { return TopicID(p.Topic) }
 
 // advanceClock moves the clock on by less than maxStep, and returns the new time in seconds since Start.
-func (p *Proxy) advanceClock(most time.Duration) float64 {
+func (p *Proxy) advanceClock(maxStep time.Duration) float64 {
 	if p.Now.IsZero() {
 		p.Now = time.Now()
 	}
-	p.Now = p.Now.Add(time.Duration(rand.NewPCG(p.seq, uint64(p.Partition)).Uint64() % uint64(most)))
+	p.Now = p.Now.Add(time.Duration(rand.NewPCG(p.seq, uint64(p.Partition)).Uint64() % uint64(maxStep)))
 	return float64(p.Now.UnixMicro()-Start.UnixMicro()) / 1e6
 }
 

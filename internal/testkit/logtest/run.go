@@ -40,24 +40,24 @@ func (r *Run) nextHeader(typ string) []byte {
 	return appendHeader(nil, typ, r.Now, r.Stream(), r.seq)
 }
 
-func (r *Run) beginControlEvent(kind, members string) []byte {
+func (r *Run) beginControlEvent(kind, fields string) []byte {
 	r.advanceClock(time.Millisecond)
 	return fmt.Appendf(r.nextHeader(event.TypeControl),
 		`,"time":{"event":%s},"proxy":{"instance":%q,"version":"test"},"control":{"kind":%q%s`,
-		jsonTimestamp(r.Now), r.Name, kind, members)
+		jsonTimestamp(r.Now), r.Name, kind, fields)
 }
 
 // Control writes a control event. fields is empty, or JSON fields that each follow a comma.
-func (r *Run) Control(kind, members string) {
-	r.appendAndHash(append(r.beginControlEvent(kind, members), "}}\n"...))
+func (r *Run) Control(kind, fields string) {
+	r.appendAndHash(append(r.beginControlEvent(kind, fields), "}}\n"...))
 }
 
 // Start writes the start line. previous is the run before it in the same sink, or nil. If that has not stopped, Start
 // also writes its last digest.
 func (r *Run) Start(sink string, previous *Run) {
-	members := fmt.Sprintf(`,"sinks":[%q],"digest_every_ms":60000`, sink)
+	fields := fmt.Sprintf(`,"sinks":[%q],"digest_every_ms":60000`, sink)
 	if previous == nil {
-		r.Control("start", members)
+		r.Control("start", fields)
 		return
 	}
 
@@ -67,7 +67,7 @@ func (r *Run) Start(sink string, previous *Run) {
 		ended = "cut_off"
 	}
 
-	r.Control("start", members+fmt.Sprintf(`,"previous":[{"sink":%q,"ended":%q,"stream":%q,"seq":%d}]`, sink, ended,
+	r.Control("start", fields+fmt.Sprintf(`,"previous":[{"sink":%q,"ended":%q,"stream":%q,"seq":%d}]`, sink, ended,
 		previous.Stream(), previous.seq))
 	if crashed {
 		r.appendAndHash(auditdigest.Append(r.beginControlEvent("digest", ""), previous.Stream(), previous.digested+1,

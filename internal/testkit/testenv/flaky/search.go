@@ -73,9 +73,9 @@ func (s *search) run(ctx context.Context, packages []string, only string) (err e
 	defer abort(nil)
 
 	for round := 0; len(suites) > 0 && s.hasTimeLeft(ctx) && (s.rounds == 0 || round < s.rounds); round++ {
-		with := s.loadForRound(round)
-		fmt.Fprintf(s.out, "Round %d: %d packages with %v\n", round+1, len(suites), with)
-		s.runRound(ctx, abort, suites, with)
+		load := s.loadForRound(round)
+		fmt.Fprintf(s.out, "Round %d: %d packages with %v\n", round+1, len(suites), load)
+		s.runRound(ctx, abort, suites, load)
 	}
 
 	fmt.Fprintln(s.out,
@@ -104,8 +104,8 @@ func (s *search) hasTimeLeft(ctx context.Context) bool {
 }
 
 // runRound runs each suite once, as far as the time allows. It aborts the search if a suite cannot run at all.
-func (s *search) runRound(ctx context.Context, abort func(error), suites []*suite, with cpuLoad) {
-	stopLoops := startBusyLoops(with.busy)
+func (s *search) runRound(ctx context.Context, abort func(error), suites []*suite, load cpuLoad) {
+	stopLoops := startBusyLoops(load.busy)
 	defer stopLoops()
 
 	queue := make(chan *suite, len(suites))
@@ -122,7 +122,7 @@ func (s *search) runRound(ctx context.Context, abort func(error), suites []*suit
 				if !s.hasTimeLeft(ctx) {
 					return
 				}
-				if err := s.runSuite(ctx, testSuite, with); err != nil {
+				if err := s.runSuite(ctx, testSuite, load); err != nil {
 					abort(err)
 				}
 			}
@@ -158,7 +158,7 @@ var (
 )
 
 // runSuite runs a suite once, and notes the result. A test that fails is no error.
-func (s *search) runSuite(ctx context.Context, testSuite *suite, with cpuLoad) error {
+func (s *search) runSuite(ctx context.Context, testSuite *suite, load cpuLoad) error {
 	if err := testSuite.compile(ctx, s.binaryDir); err != nil {
 		return err
 	}
@@ -174,7 +174,7 @@ func (s *search) runSuite(ctx context.Context, testSuite *suite, with cpuLoad) e
 	cmd.Dir = testSuite.dir
 
 	// A test that starts make must not inherit the selection.
-	cmd.Env = append(cmd.Environ(), fmt.Sprint("GOMAXPROCS=", with.threads), "ONLY=", "TESTFLAGS=", "MAKEFLAGS=")
+	cmd.Env = append(cmd.Environ(), fmt.Sprint("GOMAXPROCS=", load.threads), "ONLY=", "TESTFLAGS=", "MAKEFLAGS=")
 	cmd.WaitDelay = time.Minute // a process that a test has left behind keeps the output open
 
 	output, err := cmd.CombinedOutput()
@@ -210,7 +210,7 @@ func (s *search) runSuite(ctx context.Context, testSuite *suite, with cpuLoad) e
 		// The command runs the whole suite, because the cause may be a test that came before.
 		failure := fmt.Sprintf(
 			"FAIL %s: %s, with seed %d, %v\n  GOMAXPROCS=%d make test ONLY=%v TESTFLAGS=-shuffle=%d\n",
-			testSuite.dir, strings.Join(failed, ", "), seed, with, with.threads, testSuite, seed)
+			testSuite.dir, strings.Join(failed, ", "), seed, load, load.threads, testSuite, seed)
 		// One more run seldom shows what has failed by chance.
 		failure += fmt.Sprintf("  if that passes: make flaky ONLY='%s' FLAKY='-time 5m'\n",
 			strings.Join(selection, " "))

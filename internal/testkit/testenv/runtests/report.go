@@ -246,14 +246,14 @@ func (r *report) handleFailure(e event) {
 
 // saveFailureExcerpt keeps a few lines for the end of the run, since a CI service may show only the end of a long log.
 func (r *report) saveFailureExcerpt(e event, output string) {
-	const mostLines, mostPerPlace = 8, 2
+	const maxLines, maxPerPosition = 8, 2
 	var lines []string
 	seen := map[string]int{} // by file and line, so that a log call in a loop leaves room for the error
 	for line := range strings.Lines(strings.TrimSpace(output)) {
 		line = strings.TrimSpace(line)
 		place, _, _ := strings.Cut(line, ": ")
 		seen[place]++
-		if seen[place] <= mostPerPlace && len(lines) < mostLines {
+		if seen[place] <= maxPerPosition && len(lines) < maxLines {
 			lines = append(lines, fmt.Sprintf("%s: %.240s", e.Test, line))
 		}
 	}

@@ -121,8 +121,8 @@ func (s *Search) updateLogCoverage() {
 // Stories returns the stories. If there are none, the error wraps render.ErrNothingKnown.
 func (s *Search) Stories() (stories []*story.Story, err error) {
 	if s.Found.Streams == nil {
-		why := "the topic " + s.topic + " has no events about this partition."
-		err = fmt.Errorf("%w about %s: %s", render.ErrNothingKnown, term.Visible(s.Findings.Record.String()), why)
+		reason := "the topic " + s.topic + " has no events about this partition."
+		err = fmt.Errorf("%w about %s: %s", render.ErrNothingKnown, term.Visible(s.Findings.Record.String()), reason)
 	} else {
 		stories, err = s.Findings.Stories(s.group)
 	}
@@ -148,7 +148,7 @@ func (s *Search) OfflineGaps() []coverage.Gap {
 }
 
 // SilentProxyGaps returns the gaps of the silent proxies that can have had the record. The likeliest come first.
-func (s *Search) SilentProxyGaps() (lacks []coverage.Gap) {
+func (s *Search) SilentProxyGaps() (gaps []coverage.Gap) {
 	silent := slices.DeleteFunc(slices.Clone(s.Found.Silent), func(p kafkalog.Silent) bool {
 		return s.group != "" && len(p.Groups) > 0 && !slices.Contains(p.Groups, s.group)
 	})
@@ -164,9 +164,9 @@ func (s *Search) SilentProxyGaps() (lacks []coverage.Gap) {
 
 	slices.SortFunc(silent, func(a, b kafkalog.Silent) int { return cmp.Or(rank(a)-rank(b), b.Heard.Compare(a.Heard)) })
 	for _, p := range silent {
-		lacks = append(lacks, gapForSilentProxy(p))
+		gaps = append(gaps, gapForSilentProxy(p))
 	}
-	return lacks
+	return gaps
 }
 
 func gapForSilentProxy(s kafkalog.Silent) coverage.Gap {

@@ -38,11 +38,11 @@ type lagWatcher struct {
 
 // partitionsWithStartOffset reads the latest snapshot.
 func (w *lagWatcher) partitionsWithStartOffset() (all []sharelag.Partition) {
-	survey := w.Latest()
-	if survey == nil {
+	snapshot := w.Latest()
+	if snapshot == nil {
 		return nil
 	}
-	for _, g := range survey.Groups {
+	for _, g := range snapshot.Groups {
 		all = append(all, g.Partitions...)
 	}
 	return slices.DeleteFunc(all, func(p sharelag.Partition) bool { return p.Start < 0 })
@@ -50,12 +50,12 @@ func (w *lagWatcher) partitionsWithStartOffset() (all []sharelag.Partition) {
 
 // brokerErrorNotes explains on the page why the latest snapshot is incomplete.
 func (w *lagWatcher) brokerErrorNotes() []live.Note {
-	survey := w.Latest()
-	if survey == nil || survey.Err == nil {
+	snapshot := w.Latest()
+	if snapshot == nil || snapshot.Err == nil {
 		return nil
 	}
 	return []live.Note{
-		{Kind: "brokers_unreadable", Text: "The brokers returned incomplete information: " + survey.Err.Error()},
+		{Kind: "brokers_unreadable", Text: "The brokers returned incomplete information: " + snapshot.Err.Error()},
 	}
 }
 
@@ -136,15 +136,15 @@ func (w *lagWatcher) refreshSnapshot(
 		groups, w.rotatingGroups = groups[:len(preferred)], groups[len(preferred):]
 	}
 
-	survey := w.QueryBrokers(ctx, source, groups)
+	snapshot := w.QueryBrokers(ctx, source, groups)
 	if listErr == nil && w.auditView != nil {
 		unlisted := func(group string) bool { return !slices.Contains(listed, group) }
-		survey.AddEnds(ctx, source, w.auditView.TopicsWithoutGroup(unlisted))
+		snapshot.AddEnds(ctx, source, w.auditView.TopicsWithoutGroup(unlisted))
 	}
 
-	survey.Err = cmp.Or(listErr, survey.Err, w.rotationErr, selectErr)
-	w.StoreWithOlder(survey, w.snapshots.pruneAndSelect(w.rotatingGroups))
-	return listErr == nil || survey.HasDescribedGroups(), survey.Err
+	snapshot.Err = cmp.Or(listErr, snapshot.Err, w.rotationErr, selectErr)
+	w.StoreWithOlder(snapshot, w.snapshots.pruneAndSelect(w.rotatingGroups))
+	return listErr == nil || snapshot.HasDescribedGroups(), snapshot.Err
 }
 
 // updateServedGroups adds the served groups. After a complete listing, it forgets those that the cluster does not have.

@@ -175,8 +175,8 @@ const maxSeries = 1000
 func collectChecks(out chan<- prometheus.Metric, topics []findings.Topic) {
 	checks := gauges{}
 	for _, t := range topics[:min(len(topics), maxSeries)] {
-		for question, answer := range t.Checks {
-			checks[labelValues{metriclabel.Of(t.Group), metriclabel.Of(t.Topic), string(question), string(answer)}] = 1
+		for question, result := range t.Checks {
+			checks[labelValues{metriclabel.Of(t.Group), metriclabel.Of(t.Topic), string(question), string(result)}] = 1
 		}
 	}
 	checks.emitMetrics(out, checkDesc, 4)
@@ -241,11 +241,11 @@ func collectLosses(out chan<- prometheus.Metric, report *findings.Report) {
 
 	lost.emitMetrics(out, lostDesc, 4)
 
-	letters := gauges{}
+	deadLetters := gauges{}
 	for _, t := range report.Topics {
-		if t.DeadLettered > 0 && len(letters) < maxSeries {
-			letters[labelValues{metriclabel.Of(t.Group), metriclabel.Of(t.Topic)}] += float64(t.DeadLettered)
+		if t.DeadLettered > 0 && len(deadLetters) < maxSeries {
+			deadLetters[labelValues{metriclabel.Of(t.Group), metriclabel.Of(t.Topic)}] += float64(t.DeadLettered)
 		}
 	}
-	letters.emitMetrics(out, deadLetteredDesc, 2)
+	deadLetters.emitMetrics(out, deadLetteredDesc, 2)
 }

@@ -238,10 +238,10 @@ func (m *monitor) summarizeFleet() fleetSummary {
 		switch {
 		case r.HasEnded() || r.LastHeartbeatAt.IsZero():
 		case silent(r) && replicas.MayServe(r, m.selected.selectsGroup):
-			lack := coverage.Silence(r.Stream, r.LastHeartbeatAt, replicas.Groups(r))
+			gap := coverage.Silence(r.Stream, r.LastHeartbeatAt, replicas.Groups(r))
 			// as in explain, it does not concern records with later events
-			lack.To = r.LastHeartbeatAt.Add(audittopic.SilentAfter)
-			s.gaps = append(s.gaps, lack)
+			gap.To = r.LastHeartbeatAt.Add(audittopic.SilentAfter)
+			s.gaps = append(s.gaps, gap)
 			proxy := coverage.ProxyOf(r.Stream)
 			s.silent = append(s.silent, live.Note{
 				Kind:  "proxy_silent",

@@ -22,7 +22,7 @@ type rotatingSnapshots map[string]*sharelag.Snapshot
 // one listing may have failed.
 func (s rotatingSnapshots) pruneAndSelect(groups []string) map[string]*sharelag.Snapshot {
 	const maxAge = 15 * time.Minute // longer than the turns of live.MaxLagGroups groups take
-	maps.DeleteFunc(s, func(_ string, survey *sharelag.Snapshot) bool { return time.Since(survey.At) > maxAge })
+	maps.DeleteFunc(s, func(_ string, snapshot *sharelag.Snapshot) bool { return time.Since(snapshot.At) > maxAge })
 	known := map[string]*sharelag.Snapshot{}
 	for _, group := range groups {
 		if s[group] != nil {
@@ -34,7 +34,7 @@ func (s rotatingSnapshots) pruneAndSelect(groups []string) map[string]*sharelag.
 
 // refreshOldest queries the groups whose lag is oldest.
 func (s rotatingSnapshots) refreshOldest(ctx context.Context, source *kgo.Client, groups []string) error {
-	askedAt := func(group string) (at time.Time) {
+	queriedAt := func(group string) (at time.Time) {
 		if s[group] != nil {
 			return s[group].At
 		}
@@ -42,18 +42,18 @@ func (s rotatingSnapshots) refreshOldest(ctx context.Context, source *kgo.Client
 	}
 
 	groups = slices.SortedStableFunc(slices.Values(groups), func(a, b string) int {
-		return askedAt(a).Compare(askedAt(b))
+		return queriedAt(a).Compare(queriedAt(b))
 	})
 	groups = groups[:min(len(groups), rotatingGroupsPerRound)]
-	survey := sharelag.TakeSnapshot(ctx, source, groups...)
+	snapshot := sharelag.TakeSnapshot(ctx, source, groups...)
 
 	for _, group := range groups {
-		latest := *survey
+		latest := *snapshot
 		if s[group] != nil {
 			latest.Earlier = new(*s[group])
 			latest.Earlier.Earlier = nil
 		}
 		s[group] = &latest
 	}
-	return survey.Err
+	return snapshot.Err
 }

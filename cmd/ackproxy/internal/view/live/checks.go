@@ -52,10 +52,10 @@ func summarizeGroupChecks(topics []findings.Topic) checksView {
 		Reasons: map[findings.Question]string{},
 	}
 
-	for question, answer := range v.Checks {
-		t := topics[slices.IndexFunc(topics, func(t findings.Topic) bool { return t.Checks[question] == answer })]
+	for question, result := range v.Checks {
+		t := topics[slices.IndexFunc(topics, func(t findings.Topic) bool { return t.Checks[question] == result })]
 		v.Reasons[question] = t.Topic + ": " + suggest.InText(t.Reasons[question])
-		if answer == findings.Found {
+		if result == findings.Found {
 			v.findingCount++
 		}
 	}

@@ -112,8 +112,8 @@ func (l *Live) buildExplainResponse(s *story.Story, withEvents bool) explainResp
 		out.Explained = render.ExplainWithoutEvents(s)
 	}
 
-	for _, lack := range s.Gaps {
-		out.Missing = append(out.Missing, render.DescribeGap(lack))
+	for _, gap := range s.Gaps {
+		out.Missing = append(out.Missing, render.DescribeGap(gap))
 	}
 
 	for _, stretch := range s.FoldedDeliveries() {

@@ -182,7 +182,7 @@ func (a *analysis) injectedFaultNotes(q *query) (notes []Note) {
 
 // limitNotes returns the notes about limits on deliveries that come before all findings.
 func (a *analysis) limitNotes(q *query) (notes []Note) {
-	const most = 5
+	const maxLimitNotes = 5
 	for _, l := range a.latest.Limits {
 		if q.hidesGroup(l.Group) {
 			continue
@@ -197,7 +197,7 @@ func (a *analysis) limitNotes(q *query) (notes []Note) {
 		notes = append(notes, n)
 	}
 
-	return q.truncateNotes(notes, most, "pauses and limits")
+	return q.truncateNotes(notes, maxLimitNotes, "pauses and limits")
 }
 
 // spoolNotes says that dead letters of the chosen group wait, unless a finding does.

@@ -108,12 +108,12 @@ type memberView struct {
 
 // isPresent reports whether a member still belongs on the page.
 func (m *model) isPresent(actor *member, now time.Time) bool {
-	heard := actor.lastEventAt.Std()
-	if m.endedStreams.Contains(actor.stream) || (m.proxyGone != nil && m.proxyGone(actor.stream, heard)) {
+	lastEventAt := actor.lastEventAt.Std()
+	if m.endedStreams.Contains(actor.stream) || (m.proxyGone != nil && m.proxyGone(actor.stream, lastEventAt)) {
 		return false
 	}
 	hasLeft := actor.leftAt > 0 && actor.leftAt >= actor.receivedAt
-	return actor.held > 0 || (!hasLeft && now.Sub(heard) < recentPeriod)
+	return actor.held > 0 || (!hasLeft && now.Sub(lastEventAt) < recentPeriod)
 }
 
 // groupViews returns all groups with all their members. The group with the oldest record is first.
@@ -182,14 +182,14 @@ func (o *overview) filterGroups(filter string, troubled ...triage.Group) groupsV
 
 	slices.SortStableFunc(matching, func(a, b groupView) int { return urgency[b.Group] - urgency[a.Group] })
 
-	room := maxMemberRows
+	remaining := maxMemberRows
 	for _, group := range matching {
-		shown := min(len(group.List), room)
+		shown := min(len(group.List), remaining)
 		if len(v.Rows) == maxGroupRows {
 			shown = 0
 		}
 		v.Omitted += len(group.List) - shown
-		room -= shown
+		remaining -= shown
 		if shown > 0 {
 			group.List = group.List[:shown]
 			v.Rows = append(v.Rows, group)

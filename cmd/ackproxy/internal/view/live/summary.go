@@ -40,9 +40,9 @@ func buildGroupSummary(r *findings.Report, group string, incomplete bool) summar
 	}
 
 	v := summaryView{checksView: summarizeGroupChecks(topics), Ongoing: ongoingKinds(r, group)}
-	var lag, letters int64
+	var lag, deadLetters int64
 	for _, t := range topics {
-		letters += t.DeadLettered
+		deadLetters += t.DeadLettered
 		v.LastDelivery = max(v.LastDelivery, t.LastDelivery.UnixMilli())
 		v.OldestWaitingMs = max(v.OldestWaitingMs, t.OldestWaitingMs)
 		if t.Lag == nil {
@@ -57,7 +57,7 @@ func buildGroupSummary(r *findings.Report, group string, incomplete bool) summar
 		v.Lag = &lag
 	}
 	if r.Lines > 0 {
-		v.DeadLetters = &letters
+		v.DeadLetters = &deadLetters
 		v.Since = totalsStartTime(r).UnixMilli()
 		v.Incomplete = incomplete
 	}

@@ -146,8 +146,8 @@ func (m *model) windowView(w *window, now time.Time) windowView {
 
 	v.Blocked = m.analysis.isWindowBlocked(w)
 	if m.brokers != nil {
-		if told := m.brokers().Partition(w.group, w.topicID, w.partition); told != nil {
-			v.Lag = told.Lag
+		if reported := m.brokers().Partition(w.group, w.topicID, w.partition); reported != nil {
+			v.Lag = reported.Lag
 		}
 	}
 

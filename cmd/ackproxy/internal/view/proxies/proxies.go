@@ -103,25 +103,27 @@ func FromLines(log source.Source, since time.Time) (roster.Roster, error) {
 
 // FromPort asks the proxy or the fleet page with a base URL. An older release has no such path, but has its recent
 // lines.
-func FromPort(ctx context.Context, base string, warn source.Warn) (found roster.Roster, err error) {
-	err = getJSON(ctx, base+"/status", &found, func() bool { return found.Basis != "" })
+func FromPort(ctx context.Context, baseURL string, warn source.Warn) (found roster.Roster, err error) {
+	err = getJSON(ctx, baseURL+"/status", &found, func() bool { return found.Basis != "" })
 	if errors.Is(err, ErrNoRoute) {
-		return FromLines(source.Backlog(source.Admin(ctx, base, warn)), time.Time{})
+		return FromLines(source.Backlog(source.Admin(ctx, baseURL, warn)), time.Time{})
 	}
 	return found, err
 }
 
 // RuleFiles asks a proxy on this machine where its rules are. The response is only a claim.
-func RuleFiles(ctx context.Context, base string) (all []proxystatus.RuleFile, err error) {
-	err = getJSON(ctx, base+"/rule-files", &all, func() bool { return all != nil })
+func RuleFiles(ctx context.Context, baseURL string) (all []proxystatus.RuleFile, err error) {
+	err = getJSON(ctx, baseURL+"/rule-files", &all, func() bool { return all != nil })
 	return all, err
 }
 
 // CheckReady returns nil if the proxy or the fleet page with a base URL says that it is ready.
-func CheckReady(ctx context.Context, base string) error { return checkHealth(ctx, base+"/readyz") }
+func CheckReady(ctx context.Context, baseURL string) error {
+	return checkHealth(ctx, baseURL+"/readyz")
+}
 
 // CheckAlive is like CheckReady, but does not depend on the brokers.
-func CheckAlive(ctx context.Context, base string) error { return checkHealth(ctx, base+"/livez") }
+func CheckAlive(ctx context.Context, baseURL string) error { return checkHealth(ctx, baseURL+"/livez") }
 
 func checkHealth(ctx context.Context, url string) error {
 	return getAndReadBody(ctx, url, func(body io.Reader) error {
@@ -153,20 +155,20 @@ func getAndReadBody(ctx context.Context, url string, read func(body io.Reader) e
 		return err
 	}
 
-	answer, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(request) // without a proxy from the environment
+	resp, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(request) // without a proxy from the environment
 	if err != nil {
 		return &NoResponseError{Address: request.Host, Err: err}
 	}
-	defer answer.Body.Close()
+	defer resp.Body.Close()
 
-	if answer.StatusCode == http.StatusNotFound {
+	if resp.StatusCode == http.StatusNotFound {
 		return ErrNoRoute
 	}
-	if answer.StatusCode != http.StatusOK {
-		said, _ := io.ReadAll(io.LimitReader(answer.Body, 500)) // the status says enough without it
-		return fmt.Errorf("%s responds with %s: %s", request.Host, answer.Status, bytes.TrimSpace(said))
+	if resp.StatusCode != http.StatusOK {
+		message, _ := io.ReadAll(io.LimitReader(resp.Body, 500)) // the status says enough without it
+		return fmt.Errorf("%s responds with %s: %s", request.Host, resp.Status, bytes.TrimSpace(message))
 	}
-	if err := read(io.LimitReader(answer.Body, maxResponseBytes)); err != nil {
+	if err := read(io.LimitReader(resp.Body, maxResponseBytes)); err != nil {
 		return fmt.Errorf("the response of %s is not an ackproxy status: %w (check --admin)", request.Host, err)
 	}
 

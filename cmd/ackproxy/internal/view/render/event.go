@@ -266,14 +266,14 @@ func (w *eventWriter) describeAck(e *story.Event, row *eventRow) {
 
 // describeBrokerResult adds the response of the broker, and the policies that took part.
 func (w *eventWriter) describeBrokerResult(e *story.Event, row *eventRow) {
-	answer := remark{style: term.Plain, text: "ok"}
+	result := remark{style: term.Plain, text: "ok"}
 	switch v := &e.Verdict; {
 	case v.State == "refused" && v.ErrorName != "":
-		answer = remark{style: term.Alarm, text: term.Visible(v.ErrorName)}
+		result = remark{style: term.Alarm, text: term.Visible(v.ErrorName)}
 	case v.Reason == event.ReasonAlreadySettled:
-		answer = remark{style: term.Cyan, text: "already settled"}
+		result = remark{style: term.Cyan, text: "already settled"}
 	case v.State != "accepted":
-		answer = remark{
+		result = remark{
 			style: term.Alarm,
 			text: strings.TrimSpace(term.Visible(underscoresToSpaces(v.State)) + " " +
 				term.Visible(v.ErrorName+underscoresToSpaces(v.Reason))),
@@ -281,15 +281,15 @@ func (w *eventWriter) describeBrokerResult(e *story.Event, row *eventRow) {
 	}
 
 	if e.Request.Carrier == event.CarrierTransaction && e.Verdict.State == event.VerdictAccepted {
-		answer = remark{style: term.Yellow, text: "pending in a transaction"}
+		result = remark{style: term.Yellow, text: "pending in a transaction"}
 	}
 
 	// in one remark, so that a narrow terminal cannot cut it off
-	if instead := describeReplacedResponse(e); instead != "" {
-		answer = remark{style: term.Alarm, text: instead + " (broker: " + answer.text + ")"}
+	if replaced := describeReplacedResponse(e); replaced != "" {
+		result = remark{style: term.Alarm, text: replaced + " (broker: " + result.text + ")"}
 	}
 
-	row.remarks = append([]remark{answer}, row.remarks...)
+	row.remarks = append([]remark{result}, row.remarks...)
 	var names []string
 	for _, a := range e.Policy {
 		name := term.Visible(a.Name)
@@ -338,14 +338,14 @@ func (w *eventWriter) describeRequestCounts(e *story.Event, row *eventRow) {
 
 	row.action = "idle"
 	row.style = term.Dim
-	answer := "no records"
+	result := "no records"
 	if r.ErrorCode != 0 {
 		row.action = "refused"
 		row.style = term.Alarm
-		answer = cmp.Or(term.Visible(r.ErrorName), fmt.Sprint("error ", r.ErrorCode))
+		result = cmp.Or(term.Visible(r.ErrorName), fmt.Sprint("error ", r.ErrorCode))
 	}
 
-	row.addRemark(row.style, fmt.Sprintf("%s for %d %s", answer, r.Count, term.Visible(r.API)))
+	row.addRemark(row.style, fmt.Sprintf("%s for %d %s", result, r.Count, term.Visible(r.API)))
 	if !r.Confirmed {
 		row.addRemark(term.Yellow, "unconfirmed")
 	}

@@ -66,12 +66,12 @@ func rosterRow(p *roster.Proxy, name string, now time.Time) RosterRow {
 	rules := notKnown
 	paused := notKnown
 	plugins := notKnown
-	letters := notKnown
+	spools := notKnown
 	if s := p.Status; s != nil {
 		rules = rulesText(s.Rules)
 		paused = pausesText(s)
 		plugins = pluginsText(s)
-		letters = spoolsText(s.Letters, s.StrandedSpools, now)
+		spools = spoolsText(s.Letters, s.StrandedSpools, now)
 	}
 
 	if p.State == roster.Stopped {
@@ -80,7 +80,7 @@ func rosterRow(p *roster.Proxy, name string, now time.Time) RosterRow {
 		plugins = "-"
 	}
 	if left, known := p.DeadLettersAtStop(); known {
-		letters = spoolsText(left, p.StrandedSpools(), now)
+		spools = spoolsText(left, p.StrandedSpools(), now)
 	}
 
 	return RosterRow{Remarks: rosterRemarks(p, now), Cells: []Cell{
@@ -91,7 +91,7 @@ func rosterRow(p *roster.Proxy, name string, now time.Time) RosterRow {
 		{rules, has(roster.RulesStale) || differs(roster.Rules)},
 		{paused, has(roster.GroupsPaused)},
 		{plugins, has(roster.PluginsDown, roster.PoliciesFail)},
-		{letters, has(roster.DeadLettersWait, roster.DeadLettersRefused, roster.DeadLettersUnknown,
+		{spools, has(roster.DeadLettersWait, roster.DeadLettersRefused, roster.DeadLettersUnknown,
 			roster.DeadLettersLeft, roster.SpoolsStranded)},
 	}}
 }

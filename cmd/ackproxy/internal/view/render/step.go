@@ -105,9 +105,9 @@ func (w *storyWriter) writeDeadLetter(at time.Time, deadLetters *event.DeadLette
 
 func (w *storyWriter) writeAck(d *story.Delivery, s *story.Step) {
 	e := s.Event
-	says, ok := ackTypeLabels[s.ClientAckType]
+	label, ok := ackTypeLabels[s.ClientAckType]
 	if !ok {
-		says.style, says.text = term.Alarm, "sent "+term.Visible(s.ClientAckType)
+		label.style, label.text = term.Alarm, "sent "+term.Visible(s.ClientAckType)
 	}
 	if e.Verdict.Reason == event.ReasonAlreadySettled {
 		w.writeRow(s.At, term.Cyan, "Already settled",
@@ -124,18 +124,18 @@ func (w *storyWriter) writeAck(d *story.Delivery, s *story.Step) {
 	}
 
 	if s.Late {
-		says.style = term.Alarm
+		label.style = term.Alarm
 		if s.IsRepeatedAck {
-			says.text += " in a second acknowledgement"
+			label.text += " in a second acknowledgement"
 		} else {
-			says.text += " too late"
+			label.text += " too late"
 		}
 		if s.Held > 0 {
-			says.text += ","
+			label.text += ","
 		}
 	}
 
-	w.writeRow(s.At, says.style, term.Visible(e.Client())+" "+says.text,
+	w.writeRow(s.At, label.style, term.Visible(e.Client())+" "+label.text,
 		heldTimeClause(d, s)+ackRequestClause(e)+"."+taken)
 	for i := range e.Policy {
 		if text := policyText(&e.Policy[i], s, w.story.Record.Offset); text != "" {

@@ -76,7 +76,7 @@ var reasonHeadlines = map[story.Reason]string{
 // PrintUndelivered writes why a record has no delivery. command tells the story of the oldest unsettled record, and may
 // be empty.
 func PrintUndelivered(w io.Writer, u *story.Undelivered, command string) error {
-	const maxLacks = 5
+	const maxGaps = 5
 	t := &storyWriter{look: term.DetectTheme(term.IsTerminal(w), os.Getenv), columns: term.Columns(w)}
 	r := &u.Record
 	t.writeLimits(u.Limits(), u.Log.Proxies())
@@ -96,7 +96,7 @@ func PrintUndelivered(w io.Writer, u *story.Undelivered, command string) error {
 		t.text.WriteString("This command shows the history of that offset:\n  " + command + "\n")
 	}
 
-	for i, gap := range u.Gaps[:min(len(u.Gaps), maxLacks)] {
+	for i, gap := range u.Gaps[:min(len(u.Gaps), maxGaps)] {
 		if i == 0 {
 			t.text.WriteString("\n" + t.look.Paint(term.Yellow, "A delivery may be among what is not in the log:") +
 				"\n")
@@ -105,7 +105,7 @@ func PrintUndelivered(w io.Writer, u *story.Undelivered, command string) error {
 		t.writeWrapped(2, term.Plain, "", DescribeGap(gap))
 	}
 
-	if more := len(u.Gaps) - maxLacks; more > 0 {
+	if more := len(u.Gaps) - maxGaps; more > 0 {
 		fmt.Fprintf(&t.text, "  and %d more gaps, which -o json lists\n", more)
 	}
 	if proxies := u.Log.Proxies(); len(proxies) > 0 && r.Group != "" {
