@@ -193,7 +193,7 @@ func deliveries(t *testing.T, src source, withRecords bool) {
 	}
 }
 
-// TestHostileDeliveries: an answer passes unchanged, whatever deliveries it claims, and the tracker keeps only a
+// TestHostileDeliveries: a response passes unchanged, whatever deliveries it claims, and the tracker keeps only a
 // limited part of them.
 func TestHostileDeliveries(t *testing.T) {
 	testenv.Bulk(t)
@@ -258,7 +258,7 @@ func TestKeptAnswersShareRoom(t *testing.T) {
 		topic.Partitions = append(topic.Partitions, part)
 		r.Topics = append(r.Topics, topic)
 		want := reply(r, 7)
-		var begun sync.WaitGroup // waits until all answers have begun
+		var begun sync.WaitGroup // waits until all responses have begun
 		begun.Add(n)
 		broker := script(t, func(c peer) {
 			if _, err := readFrame(c); err != nil {

@@ -15,7 +15,7 @@ import (
 	"github.com/ackproxy/ackproxy/policy/audit"
 )
 
-// memberFrames returns a ShareFetch that accepts 100 records, and an answer that delivers them.
+// memberFrames returns a ShareFetch that accepts 100 records, and a response that delivers them.
 func memberFrames() (request, answer []byte) {
 	q, a := kmsg.NewPtrShareFetchRequest(), kmsg.NewPtrShareFetchResponse()
 	q.Version, q.GroupID, q.MemberID, q.ShareSessionEpoch = 1, new("billing"), new("member"), 1

@@ -15,7 +15,7 @@ import (
 	"github.com/ackproxy/ackproxy/proxy/internal/frametest"
 )
 
-// apiVersions returns an answer that offers keys 0 to 100. It offers up to three versions more than exist, and the
+// apiVersions returns a response that offers keys 0 to 100. It offers up to three versions more than exist, and the
 // given level of share.version.
 func apiVersions(version, shareVersion int16) *kmsg.ApiVersionsResponse {
 	m := kmsg.NewPtrApiVersionsResponse()

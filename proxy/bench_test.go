@@ -55,7 +55,7 @@ func (e *exchanger) exchange(b testing.TB, request, answer []byte) {
 	e.down.Written(1)
 }
 
-// BenchmarkExchange measures the work for one request and its answer, without system calls.
+// BenchmarkExchange measures the work for one request and its response, without system calls.
 func BenchmarkExchange(b *testing.B) {
 	for _, bench := range []struct {
 		name            string

@@ -98,7 +98,7 @@ func arm(t *testing.T, chain *policy.Chain, rules string, s *Server) (leave func
 	return leave
 }
 
-// send sends a request, and reads the answer into resp. It returns false if the connection ends instead.
+// send sends a request, and reads the response into resp. It returns false if the connection ends instead.
 func (c *consumer) send(req kmsg.Request, version int16, resp kmsg.Response) bool {
 	c.t.Helper()
 	c.id++
@@ -126,7 +126,7 @@ func (c *consumer) ask(req kmsg.Request, version int16, resp kmsg.Response) {
 	}
 }
 
-// fetch returns a ShareFetch for both topics that accepts the given offsets, and a response to read the answer into.
+// fetch returns a ShareFetch for both topics that accepts the given offsets, and a response to read the response into.
 func (c *consumer) fetch(accept map[string][2]int64) (*kmsg.ShareFetchRequest, *kmsg.ShareFetchResponse) {
 	group, member := "g", "member"
 	r := kmsg.NewPtrShareFetchRequest()
@@ -298,7 +298,8 @@ func TestFaultWithoutAcknowledgements(t *testing.T) {
 	}
 }
 
-// TestFaultDisconnects ends connections before a request is forwarded, instead of its answer, and within its answer.
+// TestFaultDisconnects ends connections before a request is forwarded, instead of its response, and within its
+// response.
 func TestFaultDisconnects(t *testing.T) {
 	t.Parallel()
 	for name, src := range sources {

@@ -51,7 +51,7 @@ func TestRememberedAddressIsChecked(t *testing.T) {
 			for _, node := range []int32{-1, 2} {
 				for kind, frame := range requests {
 					if kind == "acks=0" && cluster == "ours" {
-						continue // it has no answer
+						continue // it has no response
 					}
 
 					t.Run(fmt.Sprintf("%s login=%v node=%d %s", cluster, login, node, kind), func(t *testing.T) {

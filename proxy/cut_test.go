@@ -14,7 +14,7 @@ import (
 	"github.com/ackproxy/ackproxy/policy"
 )
 
-// withEndpoint returns an answer that names one broker. With big, the answer is larger than the buffer.
+// withEndpoint returns a response that names one broker. With big, the response is larger than the buffer.
 func withEndpoint(key, version int16, big bool) []byte {
 	host := "b" + upstreamHosts
 	var m kmsg.Response
@@ -59,7 +59,7 @@ func withEndpoint(key, version int16, big bool) []byte {
 	return reply(m, 9)
 }
 
-// TestCutAnswers closes the broker's connection within an answer. The client gets no broker address from the part that
+// TestCutAnswers closes the broker's connection within a response. The client gets no broker address from the part that
 // has arrived, even if that part could not be parsed. The result of the acknowledgements is unknown.
 func TestCutAnswers(t *testing.T) {
 	t.Parallel()
@@ -102,8 +102,8 @@ func TestCutAnswers(t *testing.T) {
 	})
 }
 
-// If one side has closed and the other side owes no answer, the proxy does not wait for ever until it closes, too. It
-// does wait for a broker that owes an answer.
+// If one side has closed and the other side owes no response, the proxy does not wait for ever until it closes, too. It
+// does wait for a broker that owes a response.
 func TestIgnoredClose(t *testing.T) {
 	t.Parallel()
 	onBoth(t, func(t *testing.T, src source) {

@@ -33,7 +33,7 @@ func isAnswered(c net.Conn) bool {
 	return err == nil
 }
 
-// servedClient returns a client that has got an answer. With a short dial_timeout, a busy machine may refuse some.
+// servedClient returns a client that has got a response. With a short dial_timeout, a busy machine may refuse some.
 func servedClient(t *testing.T, s *Server) (c net.Conn) {
 	t.Helper()
 	testkit.Eventually(t, "an answer", func() bool {

@@ -80,7 +80,7 @@ func asks(t *testing.T, frame []byte) map[int64]int8 {
 	return all
 }
 
-// codeTold returns the error code for partition 0 from the answer to a ShareAcknowledge v1.
+// codeTold returns the error code for partition 0 from the response to a ShareAcknowledge v1.
 func codeTold(t *testing.T, frame []byte) int16 {
 	t.Helper()
 	m := kmsg.NewPtrShareAcknowledgeResponse()

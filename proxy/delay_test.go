@@ -8,7 +8,7 @@ import (
 	"github.com/ackproxy/ackproxy/policy"
 )
 
-// delaying delays each request and its answer. As a guest, it is done from the start.
+// delaying delays each request and its response. As a guest, it is done from the start.
 type delaying time.Duration
 
 func (d delaying) Name() string        { return time.Duration(d).String() }

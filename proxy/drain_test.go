@@ -295,7 +295,7 @@ func TestDrainWithoutABroker(t *testing.T) {
 	})
 }
 
-// once is a broker connection that breaks after the first answer.
+// once is a broker connection that breaks after the first response.
 type once struct {
 	peer
 	written bool

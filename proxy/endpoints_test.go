@@ -67,7 +67,7 @@ func connOver(s *Server, client, broker net.Conn) *conn {
 	return newConn(s, s.node(topology.BootstrapNode), client, broker, s.getOrCreateBrokerState("upstream:9092"))
 }
 
-// through returns what a client gets for an answer.
+// through returns what a client gets for a response.
 func through(s *Server, x exchange, frame []byte) ([]byte, error) {
 	r := &responseHandler{conn: stubConn(s), exchange: x}
 	instead, err := r.HandleFrame(frame)
@@ -77,7 +77,7 @@ func through(s *Server, x exchange, frame []byte) ([]byte, error) {
 	return instead, err
 }
 
-// addressed is a broker's address as an answer may contain it.
+// addressed is a broker's address as a response may contain it.
 type addressed struct {
 	id   int32
 	host string
@@ -117,7 +117,7 @@ func find(all []addressed, id int32, host string, port int32) addressed {
 	return addressed{}
 }
 
-// mapped changes an answer to what clients should get.
+// mapped changes a response to what clients should get.
 func mapped(s *Server, all []addressed, m kmsg.Response, version int16) {
 	if d, ok := m.(*kmsg.DescribeClusterResponse); ok && version > 0 && d.EndpointType == 2 {
 		d.Brokers = nil
@@ -257,7 +257,7 @@ func randomAnswer(t *testing.T, s *Server, rnd *rand.Rand, all []addressed, key,
 	}
 }
 
-// rewritten decodes and encodes an answer with kmsg. The answer has the type and version of m.
+// rewritten decodes and encodes a response with kmsg. The response has the type and version of m.
 func rewritten(t *testing.T, frame []byte, m kmsg.Response) []byte {
 	t.Helper()
 	again := kmsg.ResponseForKey(m.Key())

@@ -10,7 +10,7 @@ import (
 	"github.com/ackproxy/ackproxy/proxy/internal/flow/gate"
 )
 
-// If a policy changes the answer to a fetch, that answer must fit in memory. Other fetches pass as they are.
+// If a policy changes the response to a fetch, that answer must fit in memory. Other fetches pass as they are.
 func TestEditedAnswersFit(t *testing.T) {
 	t.Parallel()
 	withhold := edit(0, 0, policy.Withhold, 0)

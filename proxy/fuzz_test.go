@@ -39,8 +39,8 @@ func hostsOf(v reflect.Value, each func(host, port reflect.Value)) {
 	}
 }
 
-// FuzzResponses passes any bytes as an answer that may contain addresses. The result has only the proxy's addresses, or
-// the connection ends.
+// FuzzResponses passes any bytes as a response that may contain addresses. The result has only the proxy's addresses,
+// or the connection ends.
 func FuzzResponses(f *testing.F) {
 	keys := []int16{codec.KeyMetadata, codec.KeyFindCoordinator, codec.KeyDescribeCluster, codec.KeyProduce,
 		codec.KeyFetch, codec.KeyShareFetch, codec.KeyShareAcknowledge,

@@ -68,7 +68,7 @@ func TestConnectionEndsBeforeRequest(t *testing.T) {
 	}
 }
 
-// An answer that is too short to have a correlation id ends its request.
+// A response that is too short to have a correlation id ends its request.
 func TestAnswersWithoutAnID(t *testing.T) {
 	t.Parallel()
 	onBoth(t, func(t *testing.T, src source) {

@@ -105,7 +105,8 @@ func secureScript(t *testing.T, config *tls.Config, serve func(peer)) string {
 	})
 }
 
-// reach sends a request, with TLS if config is not nil. It returns the answer, or the error that ended the connection.
+// reach sends a request, with TLS if config is not nil. It returns the response, or the error that ended the
+// connection.
 func reach(t *testing.T, s *Server, config *tls.Config, request []byte) ([]byte, error) {
 	t.Helper()
 	var c net.Conn = dial(t, s)
@@ -379,7 +380,7 @@ func TestProxyCertificateRequiresLogin(t *testing.T) {
 		{[][]byte{versions, opaque(2, 0)}, 1},
 		{[][]byte{shareAck(2, 1, 1)}, 0},
 		{append(login("wrong"), opaque(2, 0)), 3},
-		{append(login("settled"), opaque(2, 0)), 3}, // the answer of a broker without SASL
+		{append(login("settled"), opaque(2, 0)), 3}, // the response of a broker without SASL
 		{append(login("alice"), opaque(2, 0), shareAck(3, 1, 1)), 5},
 	} {
 		client := dial(t, s)

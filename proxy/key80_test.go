@@ -66,7 +66,7 @@ func named(t *testing.T, name string, key ...int16) []byte {
 }
 
 // TestKey80 sends different messages with the key of AddRaftVoter, to brokers with and without TxnShareAcknowledge. It
-// checks what the observers get, and the answers.
+// checks what the observers get, and the responses.
 func TestKey80(t *testing.T) {
 	t.Parallel()
 	txn, voter0, voter1 := named(t, "txn_share_ack_req_v0_key80"), named(t, "add_raft_voter_req_v0"),
@@ -193,7 +193,7 @@ func TestUndecodableHeader(t *testing.T) {
 	}
 }
 
-// An answer to AddRaftVoter has no addresses. So it passes even if it cannot be read, unless its request may have been
+// A response to AddRaftVoter has no addresses. So it passes even if it cannot be read, unless its request may have been
 // another message.
 func TestVoterAnswers(t *testing.T) {
 	t.Parallel()

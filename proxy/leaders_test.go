@@ -30,8 +30,8 @@ type tap struct {
 	net.Conn
 	mu       sync.Mutex
 	asks     []byte   // the incomplete part of a request
-	answers  []byte   // the incomplete part of an answer
-	asked    [][]byte // requests that have no answer yet, oldest first
+	answers  []byte   // the incomplete part of a response
+	asked    [][]byte // requests that have no response yet, oldest first
 	answered func(ask, answer []byte) []byte
 	broker   bool
 }
@@ -89,7 +89,7 @@ func (t *tap) Write(p []byte) (int, error) {
 }
 
 // hinting is a broker's listener. It adds the addresses of all brokers to answers that refuse an acknowledgement. Other
-// answers have them already. It counts the answers with addresses, by key.
+// answers have them already. It counts the responses with addresses, by key.
 type hinting struct {
 	net.Listener
 	cluster *atomic.Pointer[kfake.Cluster]
@@ -150,7 +150,7 @@ func (h hinting) hint(ask, answer []byte) []byte {
 	return answer
 }
 
-// acknowledged notes, on the client's side, which offsets were acknowledged, and which of these the answers have
+// acknowledged notes, on the client's side, which offsets were acknowledged, and which of these the responses have
 // confirmed.
 type acknowledged struct {
 	mu           sync.Mutex

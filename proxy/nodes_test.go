@@ -162,7 +162,7 @@ func TestPortInUse(t *testing.T) {
 	testkit.Eventually(t, "the port is bound", func() bool { return s.node(3) != nil })
 }
 
-// If an answer names a broker at a new address, new connections go there. The broker's port on the proxy stays the
+// If a response names a broker at a new address, new connections go there. The broker's port on the proxy stays the
 // same.
 func TestNodeMoves(t *testing.T) {
 	t.Parallel()

@@ -32,7 +32,7 @@ func produce(id int32, version, acks int16, size int) []byte {
 	return request(r, version, id)
 }
 
-// mixed returns a random request of any kind, and whether it gets an answer.
+// mixed returns a random request of any kind, and whether it gets a response.
 func mixed(rnd *rand.Rand, id int32) (frame []byte, owed bool) {
 	switch rnd.IntN(10) {
 	case 0:
@@ -85,7 +85,7 @@ func mixedAnswer(frame []byte) []byte {
 }
 
 // TestOrder sends a thousand requests of all kinds without waiting for answers. The broker must get exactly the bytes
-// that were sent. The answers must arrive in order, with the right correlation ids, even after requests that get no
+// that were sent. The responses must arrive in order, with the right correlation ids, even after requests that get no
 // answer.
 func TestOrder(t *testing.T) {
 	t.Parallel()
@@ -129,7 +129,7 @@ func order(t *testing.T, src source, limit int) {
 	wrote := make(chan error, 1)
 	go func() { _, err := io.Copy(c, bytes.NewReader(sent)); wrote <- err }()
 	for i, id := range owed {
-		c.SetDeadline(time.Now().Add(testkit.Patience)) // for each answer, however many there are
+		c.SetDeadline(time.Now().Add(testkit.Patience)) // for each response, however many there are
 		f, err := readFrame(c)
 		if err != nil {
 			t.Fatalf("answer %d of %d: %v", i, len(owed), err)
@@ -143,7 +143,7 @@ func order(t *testing.T, src source, limit int) {
 		t.Fatal(err)
 	}
 
-	// The last request may be one that gets no answer, so the answers do not show that the broker has read it.
+	// The last request may be one that gets no response, so the responses do not show that the broker has read it.
 	testkit.Eventually(t, "as many bytes at the broker as were sent", func() bool {
 		mu.Lock()
 		defer mu.Unlock()
@@ -162,7 +162,7 @@ func order(t *testing.T, src source, limit int) {
 	testkit.Eventually(t, "held bytes given back", func() bool { return s.limits.bufferedBytes() == 0 })
 }
 
-// TestAnswersPassUnchanged: if nothing has to be changed in an answer, the client gets exactly the bytes that the
+// TestAnswersPassUnchanged: if nothing has to be changed in a response, the client gets exactly the bytes that the
 // broker sent.
 func TestAnswersPassUnchanged(t *testing.T) {
 	t.Parallel()
@@ -217,7 +217,7 @@ func oneHalf(s *Server) bool {
 	return false
 }
 
-// When the proxy refuses a request, the client first gets the answers to all earlier requests, as it would from a
+// When the proxy refuses a request, the client first gets the responses to all earlier requests, as it would from a
 // broker.
 func TestRefusalComesInOrder(t *testing.T) {
 	t.Parallel()

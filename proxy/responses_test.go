@@ -29,7 +29,7 @@ func unmappable(t testing.TB) *Server {
 	return s
 }
 
-// TestGoldenAnswers sends real answers of brokers through a proxy that has addresses for all nodes, and through one
+// TestGoldenAnswers sends real responses of brokers through a proxy that has addresses for all nodes, and through one
 // that has none.
 func TestGoldenAnswers(t *testing.T) {
 	t.Parallel()
@@ -51,7 +51,7 @@ func TestGoldenAnswers(t *testing.T) {
 
 			var all []addressed
 			for id := range int32(3) {
-				for _, base := range []int32{22000, 22200} { // the ports of the brokers that gave the answers
+				for _, base := range []int32{22000, 22200} { // the ports of the brokers that gave the responses
 					all = append(all, addressed{id + 1, "127.0.0.1", base + id + 1, s == open})
 				}
 			}
@@ -85,7 +85,7 @@ func TestGoldenAnswers(t *testing.T) {
 	}
 }
 
-// Answers with an error have no node, no host, and port -1. These are not addresses, so the answers pass unchanged.
+// Answers with an error have no node, no host, and port -1. These are not addresses, so the responses pass unchanged.
 func TestErrorAnswers(t *testing.T) {
 	t.Parallel()
 	s := stub(t, Config{})
@@ -116,7 +116,7 @@ func TestErrorAnswers(t *testing.T) {
 	}
 }
 
-// txnAnswer returns an answer to a TxnShareAcknowledge with these endpoints. Each endpoint is the leader of one
+// txnAnswer returns a response to a TxnShareAcknowledge with these endpoints. Each endpoint is the leader of one
 // partition.
 func txnAnswer(all []addressed) *codec.TxnShareAcknowledgeResponse {
 	m := &codec.TxnShareAcknowledgeResponse{ErrorCode: 0}
@@ -192,7 +192,7 @@ func TestTxnEndpoints(t *testing.T) {
 }
 
 // Readers may disagree about some answers, and one of them might find an address that we did not see. Examples are
-// bytes after the body, and a tagged field that appears twice. Such an answer must never pass unchanged.
+// bytes after the body, and a tagged field that appears twice. Such a response must never pass unchanged.
 func TestAmbiguousAnswers(t *testing.T) {
 	t.Parallel()
 	s := stub(t, Config{TxnKey: keyDraftTxn, TxnArm: ArmAlways})

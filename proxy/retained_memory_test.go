@@ -71,7 +71,7 @@ func heapAtRest(t *testing.T) (inUse int64) {
 }
 
 // max_buffered limits the memory for unanswered requests. A client that sends many large ones has to wait, and finally
-// gets all its answers. Other clients are served in the meantime.
+// gets all its responses. Other clients are served in the meantime.
 func TestUnansweredRequestsAreBounded(t *testing.T) {
 	testenv.Bulk(t)
 	const bound, n = 16 << 20, 20
@@ -142,7 +142,7 @@ func TestUnansweredRequestsAreBounded(t *testing.T) {
 
 				release()
 				for i := range int32(n) {
-					// for each answer: together they take seconds of processor time
+					// for each response: together they take seconds of processor time
 					greedy.SetDeadline(time.Now().Add(testkit.Patience))
 					if f, err := readFrame(greedy); err != nil || idOf(f, true) != i {
 						t.Fatalf("did not get response %d (error: %v)", i, err)
@@ -229,7 +229,7 @@ func TestNoRoomToKeep(t *testing.T) {
 	})
 }
 
-// The memory of an answer is free again once the answer has passed, however long the client works on the records.
+// The memory of a response is free again once the response has passed, however long the client works on the records.
 func TestPassedAnswersAreFreed(t *testing.T) {
 	const n, size = 8, 4 << 20
 	r := kmsg.NewPtrShareFetchResponse()

@@ -64,7 +64,7 @@ func shareAck(id int32, epoch int32, n int) []byte {
 	return request(r, 1, id)
 }
 
-// shareAckReply returns the answer to shareAck, with the given code for partition 0.
+// shareAckReply returns the response to shareAck, with the given code for partition 0.
 func shareAckReply(id int32, code int16) []byte {
 	r := kmsg.NewPtrShareAcknowledgeResponse()
 	r.SetVersion(1)
@@ -77,7 +77,7 @@ func shareAckReply(id int32, code int16) []byte {
 	return reply(r, id)
 }
 
-// reply encodes an answer with its header.
+// reply encodes a response with its header.
 func reply(r kmsg.Response, id int32) []byte {
 	p := binary.BigEndian.AppendUint32(make([]byte, 4), uint32(id))
 	if r.IsFlexible() && r.Key() != codec.KeyApiVersions {
@@ -86,7 +86,7 @@ func reply(r kmsg.Response, id int32) []byte {
 	return sized(r.AppendTo(p))
 }
 
-// opaqueReply returns an answer with n bytes that nobody reads.
+// opaqueReply returns a response with n bytes that nobody reads.
 func opaqueReply(id int32, n int) []byte {
 	return frameOf(append(binary.BigEndian.AppendUint32(nil, uint32(id)), make([]byte, n)...))
 }
@@ -103,7 +103,7 @@ func readFrame(r io.Reader) ([]byte, error) {
 	return p, err
 }
 
-// idOf returns the correlation id of a request or an answer.
+// idOf returns the correlation id of a request or a response.
 func idOf(frame []byte, answer bool) int32 {
 	if answer {
 		return int32(binary.BigEndian.Uint32(frame[4:]))
@@ -157,7 +157,7 @@ func script(t *testing.T, serve func(c peer)) string {
 	return ln.Addr().String()
 }
 
-// answering answers each request, in order, with the result of answer. nil means no answer.
+// answering answers each request, in order, with the result of response. nil means no response.
 func answering(answer func(frame []byte) []byte) func(peer) {
 	return func(c peer) {
 		r := bufio.NewReaderSize(c, 1<<20)
@@ -175,7 +175,7 @@ func answering(answer func(frame []byte) []byte) func(peer) {
 	}
 }
 
-// echo returns an answer with the request's correlation id.
+// echo returns a response with the request's correlation id.
 func echo(frame []byte) []byte { return opaqueReply(idOf(frame, false), 10) }
 
 // dial connects a client to the server, with a deadline of one minute.

@@ -138,7 +138,7 @@ func (h *heard) String() string {
 	return h.Buffer.String()
 }
 
-// told sends frames one after the other, and waits for the answer to each. It returns how many were answered.
+// told sends frames one after the other, and waits for the response to each. It returns how many were answered.
 func told(c net.Conn, frames ...[]byte) int {
 	for i, f := range frames {
 		c.Write(f)
@@ -446,7 +446,7 @@ func TestHandshakeV0(t *testing.T) {
 				t.Fatalf("%s: %d of %d answered; %s", what, n, len(frames), log)
 			}
 
-			pipelined := dial(t, s) // all at once; the tokens wait for the answer to the handshake
+			pipelined := dial(t, s) // all at once; the tokens wait for the response to the handshake
 			pipelined.Write(bytes.Join(frames, nil))
 			for i := range frames {
 				if _, err := readFrame(pipelined); err != nil {

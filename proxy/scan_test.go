@@ -40,7 +40,7 @@ type writerFunc func([]byte) (int, error)
 
 func (f writerFunc) Write(p []byte) (int, error) { return f(p) }
 
-// answered passes the answers in r through the response half of a connection, and returns what the client gets.
+// answered passes the responses in r through the response half of a connection, and returns what the client gets.
 func answered(s *Server, r io.Reader, owed ...exchange) ([]byte, error) {
 	var out bytes.Buffer
 	c := connOver(s, collector{w: &out}, dribble{r: r})
@@ -70,7 +70,7 @@ func bigFetch(version int16, records ...int) *kmsg.FetchResponse {
 	return m
 }
 
-// An answer that arrives byte by byte is handled like one that arrives at once.
+// A response that arrives byte by byte is handled like one that arrives at once.
 func TestByteByByte(t *testing.T) {
 	t.Parallel()
 	s := stub(t, Config{})

@@ -83,7 +83,7 @@ func (lapseBook) Observe(*policy.Outcome)    {}
 func (lapseBook) Delivered(*policy.Delivery) {}
 func (b lapseBook) Lapsed(l *policy.Lapse)   { b <- l.Why }
 
-// A lease waits for the answer to its acknowledgement. That must end with the request's connection, which the lease
+// A lease waits for the response to its acknowledgement. That must end with the request's connection, which the lease
 // outlives.
 func TestLockExpiresAfterALostAcknowledgement(t *testing.T) {
 	t.Parallel()

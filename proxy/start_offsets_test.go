@@ -11,7 +11,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/wiring/fetchlimit"
 )
 
-// offsetsOf is the answer about a topic whose partitions have these start offsets.
+// offsetsOf is the response about a topic whose partitions have these start offsets.
 func offsetsOf(code int16, starts ...int64) *kmsg.DescribeShareGroupOffsetsResponse {
 	group := kmsg.DescribeShareGroupOffsetsResponseGroup{GroupID: "g", ErrorCode: code}
 	for i, start := range starts {
@@ -26,7 +26,7 @@ func TestWhenTheConnectionOfAMemberThatIsOutCloses(t *testing.T) {
 	t.Parallel()
 	denied := kerr.GroupAuthorizationFailed.Code
 	for name, c := range map[string]struct {
-		heartbeat int16 // the error in its answer
+		heartbeat int16 // the error in its response
 		offsets   *kmsg.DescribeShareGroupOffsetsResponse
 		shared    bool // another member uses the connection, too
 		ended     bool // the member has closed its session, as Java does without partitions

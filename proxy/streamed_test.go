@@ -37,7 +37,7 @@ func randomRecords(rnd *rand.Rand, n int) []byte {
 	return noise[at : at+n]
 }
 
-// large returns an answer of about 2 MB, with an endpoint for each of the hosts.
+// large returns a response of about 2 MB, with an endpoint for each of the hosts.
 func large(rnd *rand.Rand, key, version int16, hosts []string) kmsg.Response {
 	rack := "rack"
 	sizes := slices.Clone(recordSizes)
@@ -116,7 +116,7 @@ func large(rnd *rand.Rand, key, version int16, hosts []string) kmsg.Response {
 	return m
 }
 
-// in has different ways in which a broker may send an answer.
+// in has different ways in which a broker may send a response.
 var in = map[string]func(c peer, p []byte){
 	"one write": func(c peer, p []byte) { c.Write(p) },
 	"small writes at the borders": func(c peer, p []byte) {
@@ -138,7 +138,7 @@ var in = map[string]func(c peer, p []byte){
 	},
 }
 
-// asked returns the request for an answer with this key and version.
+// asked returns the request for a response with this key and version.
 func asked(key, version int16, id int32) []byte {
 	if key == codec.KeyShareFetch {
 		r := kmsg.NewPtrShareFetchRequest()
@@ -162,8 +162,8 @@ func asked(key, version int16, id int32) []byte {
 	return request(kmsg.NewPtrFetchRequest(), version, id)
 }
 
-// TestStreamed sends answers larger than the buffer through a server, with endpoints that fit and some that do not. The
-// records and the size stay the same, the brokers' addresses are replaced, and the observers get the results.
+// TestStreamed sends responses larger than the buffer through a server, with endpoints that fit and some that do not.
+// The records and the size stay the same, the brokers' addresses are replaced, and the observers get the results.
 func TestStreamed(t *testing.T) {
 	t.Parallel()
 	onBoth(t, func(t *testing.T, src source) {
@@ -198,7 +198,8 @@ func TestStreamed(t *testing.T) {
 			} {
 				for j, hosts := range [][]string{nil, {"long" + upstreamHosts},
 					{"b" + upstreamHosts, "c" + upstreamHosts, "d" + upstreamHosts}, {"s"}} {
-					if testing.Short() && (i+j)%len(in) != turn { // each answer is then written in only one of the ways
+					// each response is then written in only one of the ways
+					if testing.Short() && (i+j)%len(in) != turn {
 						continue
 					}
 					if v.key == codec.KeyShareFetch {
@@ -305,8 +306,8 @@ func checkVerdicts(t *testing.T, o *policy.Outcome) {
 	}
 }
 
-// TestUnreadAnswers: an answer that may contain addresses but cannot be read ends the connection, whether it is held or
-// streamed. The client gets no part of it that may contain an address.
+// TestUnreadAnswers: a response that may contain addresses but cannot be read ends the connection, whether it is held
+// or streamed. The client gets no part of it that may contain an address.
 func TestUnreadAnswers(t *testing.T) {
 	t.Parallel()
 	onBoth(t, func(t *testing.T, src source) {

@@ -22,7 +22,7 @@ import (
 	"github.com/ackproxy/ackproxy/proxy/internal/relay"
 )
 
-// A client that does not read its answers does not block a drain.
+// A client that does not read its responses does not block a drain.
 func TestDrainWithAClientThatDoesNotRead(t *testing.T) {
 	t.Parallel()
 	onBoth(t, func(t *testing.T, src source) {
@@ -205,8 +205,8 @@ func (s *sealer) update() []byte {
 	return p
 }
 
-// A client may request new keys at any time. The half that reads from the client creates the answer, and the half that
-// writes to it sends the answer.
+// A client may request new keys at any time. The half that reads from the client creates the response, and the half
+// that writes to it sends the response.
 func TestNewKeys(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{"client-tls loop", "client-tls broker-tls loop"} {
@@ -245,7 +245,7 @@ func TestNewKeys(t *testing.T) {
 				}
 			}
 
-			for _, b := range opaque(9, 500)[:500] { // there is no answer yet, so the requests pile up
+			for _, b := range opaque(9, 500)[:500] { // there is no response yet, so the requests pile up
 				tcp.Write(append(out.update(), out.seal(0x17, []byte{b})...))
 			}
 

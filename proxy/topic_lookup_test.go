@@ -82,7 +82,7 @@ func (d *dialogue) send(request []byte) {
 	d.expect(d.broker, request)
 }
 
-// answer passes an answer to the client, with nothing before it.
+// answer passes a response to the client, with nothing before it.
 func (d *dialogue) answer(answer []byte) {
 	d.Helper()
 	go d.broker.Write(answer) // a large one needs its reader; expect reports a failure
@@ -95,7 +95,7 @@ func (d *dialogue) exchange(request, answer []byte) {
 	d.answer(answer)
 }
 
-// expectLookup reads the proxy's own request, and returns an answer that names all its topics.
+// expectLookup reads the proxy's own request, and returns a response that names all its topics.
 func (d *dialogue) expectLookup(ids ...codec.UUID) (answer *kmsg.MetadataResponse) {
 	d.Helper()
 	question := kmsg.NewPtrMetadataRequest()
@@ -124,7 +124,7 @@ func (d *dialogue) awaitName(id codec.UUID) {
 	})
 }
 
-// delivery returns the answer to a ShareFetch v2 that delivers offset 0 of each topic, with so many bytes of records.
+// delivery returns the response to a ShareFetch v2 that delivers offset 0 of each topic, with so many bytes of records.
 func delivery(size int, ids ...codec.UUID) *kmsg.ShareFetchResponse {
 	m := &kmsg.ShareFetchResponse{Version: 2, AcquisitionLockTimeoutMillis: 600_000}
 	for _, id := range ids {
@@ -414,7 +414,7 @@ func (q *inFlightQueue) forbidsOwn() bool {
 	return q.internalDisabled
 }
 
-// A drain waits for the answer to a lookup, so that the last lines get their names.
+// A drain waits for the response to a lookup, so that the last lines get their names.
 func TestLookupDuringADrain(t *testing.T) {
 	t.Parallel()
 	onBoth(t, func(t *testing.T, src source) {
@@ -487,7 +487,7 @@ func TestLookupForProducers(t *testing.T) {
 }
 
 // Both loops write to the broker. Whatever the client's timing, the broker gets whole frames, the client gets exactly
-// its own answers in order, and every name is learnt.
+// its own responses in order, and every name is learnt.
 func TestLookupsAmongPipelinedRequests(t *testing.T) {
 	t.Parallel()
 	const requests = 120

@@ -12,7 +12,7 @@ import (
 
 // trustStore has the authorities for the other side's certificates, and the revoked certificates.
 type trustStore struct {
-	authorities *x509.CertPool                 // nil means those of the system
+	authorities *x509.CertPool                 // nil means the authorities of the system
 	revoked     map[string]map[string]struct{} // serial numbers by issuer
 	crlExpiry   time.Time                      // when the first list expires; zero means never
 }

@@ -48,7 +48,7 @@ const (
 	// failed. For badStreakRetention, a streak must then be twice as long.
 	badStreakRetention = 10 * time.Minute
 
-	// The share of failures is that of about the last second, and counts for little below sampleSize records.
+	// The share of failures is measured over about the last second, and counts for little below sampleSize records.
 	halfLife   = time.Second
 	sampleSize = 30
 
@@ -105,7 +105,7 @@ type delayBudget struct {
 	busyUntil time.Time // its latest request, or the end of its latest delay
 
 	hasAccepted                       bool    // it has accepted a record since its first failure
-	firstDeliveries, failedDeliveries float64 // its recent first deliveries, and those of them that have failed
+	firstDeliveries, failedDeliveries float64 // its recent first deliveries, and how many of them have failed
 	spent                             [accountCount]time.Duration
 
 	badStreak   int64 // the length of the longest streak of bad records
@@ -291,10 +291,10 @@ func (b *delayBudget) grantFromFullestAccount(
 	return best
 }
 
-// otherWork describes the records that a member holds beside those of a request, and has yet to acknowledge.
+// otherWork describes the records that a member holds beside the records of a request, and has yet to acknowledge.
 type otherWork struct {
 	since     time.Time // when their oldest lock began; zero: there are none
-	sameBatch bool      // some came with those of the request, and all of that are first deliveries
+	sameBatch bool      // some came with the records of the request, and all of that are first deliveries
 }
 
 // grantDelay returns the delay that a request gets for a record with a delivery count.

@@ -14,7 +14,7 @@ type Config struct {
 	Rules []Rule `yaml:"rules" default:"" help:"the rules, here or in the file; the first rule that matches a record decides, and all rules that match a fetch apply"`
 }
 
-// ParseConfig reads the configuration, but not its file. The result is usable only if there are no mistakes.
+// ParseConfig reads the configuration, but not its file. The result is usable only if there are no errors.
 func ParseConfig(text []byte) (*Config, *settings.Mistakes) {
 	c, problems := settings.Read[Config](text)
 	switch {
@@ -28,7 +28,7 @@ func ParseConfig(text []byte) (*Config, *settings.Mistakes) {
 	return c, problems
 }
 
-// Parse reads the text of a file of rules. The rules are usable only if there are no mistakes.
+// Parse reads the text of a file of rules. The rules are usable only if there are no errors.
 func Parse(text []byte) ([]Rule, *settings.Mistakes) {
 	file, problems := settings.Read[struct {
 		Rules []Rule `yaml:"rules" default:""`
@@ -40,7 +40,7 @@ func Parse(text []byte) ([]Rule, *settings.Mistakes) {
 	return file.Rules, problems
 }
 
-// checkRuleSet finds the mistakes that concern several rules, and adds the warnings.
+// checkRuleSet finds the errors that concern several rules, and adds the warnings.
 func checkRuleSet(rules []Rule, problems *settings.Mistakes) {
 	if len(rules) > maxRules {
 		problems.Add("rules", fmt.Sprintf("there are %d rules", len(rules)),

@@ -128,7 +128,7 @@ func AdminURL(address string) (string, error) {
 		u.Host = net.JoinHostPort(cmp.Or(u.Hostname(), "127.0.0.1"), u.Port())
 	}
 
-	// a browser shows them for the live page
+	// a browser shows them for the web UI
 	u.RawQuery = ""
 	u.ForceQuery = false
 	u.Fragment = ""

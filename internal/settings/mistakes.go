@@ -27,7 +27,7 @@ type Mistakes struct {
 	optional bool             // a setting may lack its value
 }
 
-// Add adds a mistake. hint says what to write instead, and may be empty.
+// Add adds an error. hint says what to write instead, and may be empty.
 func (m *Mistakes) Add(key, problem, hint string) {
 	m.addUnlessFull(newMistake(m.Places[key], key, problem, hint))
 }
@@ -37,7 +37,7 @@ func (m *Mistakes) Warn(key, problem, hint string) {
 	m.Warnings = append(m.Warnings, newMistake(m.Places[key], key, problem, hint))
 }
 
-// MaxMistakes limits the mistakes that are reported for a text. Checks search the list, so it must stay short.
+// MaxMistakes limits the errors that are reported for a text. Checks search the list, so it must stay short.
 const MaxMistakes = 100
 
 func (m *Mistakes) isFull() bool { return len(m.All) > MaxMistakes }
@@ -52,7 +52,7 @@ func (m *Mistakes) addUnlessFull(one *Mistake) {
 	}
 }
 
-// Has reports whether there is a mistake in a key, or in a key below it.
+// Has reports whether there is an error in a key, or in a key below it.
 func (m *Mistakes) Has(key string) bool {
 	for _, one := range m.All {
 		rest, ok := strings.CutPrefix(one.Key, key)
@@ -70,7 +70,7 @@ func (m *Mistakes) Written(key string) bool {
 	return ok
 }
 
-// Err joins the mistakes, each as *policy.ConfigError. It returns nil if there are none.
+// Err joins the errors, each as *policy.ConfigError. It returns nil if there are none.
 func (m *Mistakes) Err() error {
 	var all []error
 	for _, one := range m.All {

@@ -50,11 +50,11 @@ const (
 	maxPath   = 2048 // bytes; the path of each value is stored, so long ones would multiply the size of the text
 )
 
-// SyntaxKey is the key of mistakes and warnings about the YAML itself.
+// SyntaxKey is the key of errors and warnings about the YAML itself.
 const SyntaxKey = "YAML"
 
 // parseDocument returns the single document of a text. Empty text gives an empty node. The error is a *Mistake.
-// tolerated is a mistake that only a fallback parser has accepted.
+// tolerated is an error that only a fallback parser has accepted.
 func parseDocument(in []byte) (root *node, tolerated *Mistake, err error) {
 	if len(in) > files.MaxSize {
 		return nil, nil,
@@ -84,7 +84,7 @@ func mistakeFromSyntaxError(e *yamltree.Error) *Mistake {
 	return newMistake(Place{Line: e.Line, Column: e.Column}, SyntaxKey, e.Problem, e.Hint)
 }
 
-// fallbackParserWarning returns the warning for a text that was read in spite of a mistake. No specification says what
+// fallbackParserWarning returns the warning for a text that was read in spite of an error. No specification says what
 // the fallback parsers accept, or what they make of it.
 func fallbackParserWarning(tolerated *Mistake) *Mistake {
 	problem := tolerated.Problem + "; only a fallback parser can read this, and it may not read what you mean"

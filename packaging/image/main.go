@@ -1,6 +1,6 @@
 // Command image writes the container image as an archive for "docker load", without a daemon or a registry. The image
-// has the same files and settings as that of the Dockerfile. It is a module of its own, so that its libraries are not
-// dependencies of ackproxy.
+// has the same files and settings as the image of the Dockerfile. It is a module of its own, so that its libraries are
+// not dependencies of ackproxy.
 package main
 
 import (
@@ -51,7 +51,11 @@ func writeImage() error {
 		return err
 	}
 	image, err := mutate.ConfigFile(empty.Image, &v1.ConfigFile{
-		OS: "linux", Architecture: *arch, Created: created, RootFS: v1.RootFS{Type: "layers"}, Config: config(tag.TagStr()),
+		OS:           "linux",
+		Architecture: *arch,
+		Created:      created,
+		RootFS:       v1.RootFS{Type: "layers"},
+		Config:       config(tag.TagStr()),
 	})
 	if err == nil {
 		image, err = mutate.Append(image, mutate.Addendum{Layer: layer, History: v1.History{Created: created}})
@@ -88,7 +92,14 @@ func rootLayer(modified time.Time) (v1.Layer, error) {
 	var archive bytes.Buffer
 	w := tar.NewWriter(&archive)
 	add := func(path string, mode int64, owner int, data []byte) {
-		headerErr := w.WriteHeader(&tar.Header{Name: path, Mode: mode, Uid: owner, Gid: owner, Size: int64(len(data)), ModTime: modified})
+		headerErr := w.WriteHeader(&tar.Header{
+			Name:    path,
+			Mode:    mode,
+			Uid:     owner,
+			Gid:     owner,
+			Size:    int64(len(data)),
+			ModTime: modified,
+		})
 		_, err := w.Write(data)
 		errs = append(errs, headerErr, err)
 	}
@@ -102,7 +113,9 @@ func rootLayer(modified time.Time) (v1.Layer, error) {
 	if err := errors.Join(append(errs, w.Close())...); err != nil {
 		return nil, err
 	}
-	return tarball.LayerFromOpener(func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(archive.Bytes())), nil })
+	return tarball.LayerFromOpener(func() (io.ReadCloser, error) {
+		return io.NopCloser(bytes.NewReader(archive.Bytes())), nil
+	})
 }
 
 // publicRoots returns Mozilla's authorities. Those of the build machine may include private ones.

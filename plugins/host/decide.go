@@ -40,7 +40,7 @@ type decisionStream struct {
 	pending   map[uint64]*pendingDecision
 	hang      hangState
 	sentBytes int // bytes of all requests and their records
-	readBytes int // bytes that the plugin has certainly read, because it answered later requests
+	readBytes int // bytes that the plugin has certainly read, because it responded to later requests
 }
 
 // sendItem is an entry of the queue. It is small: after a cancelled request, only this remains.

@@ -210,8 +210,8 @@ func TestWithheldVerdict(t *testing.T) {
 	}
 }
 
-// TestAnswers: an error that a policy put into the answer is shown if it reached the client. The verdict stays that of
-// the broker.
+// TestAnswers: an error that a policy put into the response is shown if it reached the client. The verdict stays that
+// of the broker.
 func TestAnswers(t *testing.T) {
 	t.Parallel()
 	one, whole := policy.ReplyEdit{

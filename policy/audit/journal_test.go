@@ -30,7 +30,7 @@ func accept(t testing.TB, offset int64) *policy.Outcome {
 	return answered(share(t, orders(0, batch(offset, offset, 1))), row(ordersID, 0, 0))
 }
 
-// intend journals an outcome as the proxy does: before it has its answer.
+// intend journals an outcome as the proxy does: before it has its response.
 func intend(a *Auditor, o *policy.Outcome) error {
 	reply := o.Reply
 	defer func() { o.Reply = reply }()

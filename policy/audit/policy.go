@@ -9,7 +9,8 @@ import (
 	"github.com/ackproxy/ackproxy/policy"
 )
 
-// Further is an additional audit log, separate from that of the proxy. It runs in the proxy's process or in a plugin.
+// Further is an additional audit log, separate from the log of the proxy. It runs in the proxy's process or in a
+// plugin.
 type Further struct{ *Auditor }
 
 var _ policy.Observer = Further{}

@@ -7,7 +7,7 @@ import (
 	"github.com/ackproxy/ackproxy/policy"
 )
 
-// TestVerdicts lists how the broker's answers are interpreted.
+// TestVerdicts lists how the broker's responses are interpreted.
 func TestVerdicts(t *testing.T) {
 	t.Parallel()
 	ok, bad := row(ordersID, 4, 0), row(ordersID, 4, 121)
@@ -222,8 +222,8 @@ func TestRepeatedPartition(t *testing.T) {
 	}
 }
 
-// TestManyPartitions has so many partitions that the map is used. The answer has its rows in reverse order, and one is
-// missing. Replaced entries appear in the summary.
+// TestManyPartitions has so many partitions that the map is used. The response has its rows in reverse order, and one
+// is missing. Replaced entries appear in the summary.
 func TestManyPartitions(t *testing.T) {
 	t.Parallel()
 	const n = 48

@@ -483,7 +483,7 @@ func TestMetricsDoNotKeepABreakerOpen(t *testing.T) {
 	}
 }
 
-// rejected reports the broker's answer to a request that rejected offsets 0 and 1.
+// rejected reports the broker's response to a request that rejected offsets 0 and 1.
 func (r *rig) rejected(q *policy.Request, code int16) {
 	o := &policy.Outcome{
 		Request: *q,

@@ -67,7 +67,7 @@ func TestSourceDoesNotAnswerInTime(t *testing.T) {
 	r.fill(3, kgo.NoCompression())
 	r.cluster.ControlKey(int16(kmsg.Fetch), func(kmsg.Request) (kmsg.Response, error, bool) {
 		r.cluster.KeepControl()
-		return nil, nil, true // handled without an answer
+		return nil, nil, true // handled without a response
 	})
 
 	r.start(map[string]any{"source": r.address(), "budget": "2s"})

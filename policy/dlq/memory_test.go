@@ -130,7 +130,7 @@ func TestNoRoomInTime(t *testing.T) {
 	}
 }
 
-// TestNoRoomToFetch: fetching waits until others no longer need their answers.
+// TestNoRoomToFetch: fetching waits until others no longer need their responses.
 func TestNoRoomToFetch(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)

@@ -30,8 +30,8 @@ const (
 // topicConfigCandidates returns the settings for a new topic, the best first. They leave nothing that can lose a dead
 // letter to the broker's defaults. Older brokers and hosted clusters refuse some of them.
 //
-// The size does not follow that of the source topic, which limits compressed batches, can be raised at any time, and
-// is not the only source of a shared dead-letter topic.
+// The size does not follow the limit of the source topic, which limits compressed batches, can be raised at any time,
+// and is not the only source of a shared dead-letter topic.
 func (c *Config) topicConfigCandidates() []map[string]*string {
 	candidates := []map[string]*string{
 		{"retention.ms": new(fmt.Sprint(c.Create.Retention.Milliseconds())), "cleanup.policy": new("delete")},

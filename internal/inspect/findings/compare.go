@@ -71,8 +71,8 @@ type comparison struct {
 	// peerRate is the share of faults that the peers would have had on the suspect's mix of times.
 	peerRate float64
 	// The evidence is the logarithm of the likelihood ratio for "the suspect differs". Counting records shows more if
-	// they fail one by one. Counting batches shows more if the suspect's are much larger than those of its peers, as
-	// they are when records pile up while it hangs.
+	// they fail one by one. Counting batches shows more if the suspect's are much larger than the batches of its peers,
+	// as they are when records pile up while it hangs.
 	byRecords, byBatches float64
 }
 

@@ -35,7 +35,7 @@ func findLockTooShort(v *ledger.View, t *ledger.Topic, leftOut map[*ledger.Membe
 		return nil
 	}
 
-	// The share is that of a few occasions in a row, so healthy hours around them change nothing.
+	// The share is measured over a few occasions in a row, so healthy hours around them change nothing.
 	seen := nonOverlappingLateBatches(late)
 	for _, enough := range lateWorkThresholds {
 		for i, last := range seen[min(enough.occasions-1, len(seen)):] {

@@ -210,7 +210,7 @@ type Topic struct {
 	// UnlistedSkips has sentences about further records that a pause may have cost.
 	UnlistedSkips []string `json:"-"`
 	Upstream      string   `json:"-"` // the address of one of its brokers, if the log has one
-	// Lag is the broker's count of unsettled records. It is nil unless that of every partition with a delivery is
+	// Lag is the broker's count of unsettled records. It is nil unless the lag of every partition with a delivery is
 	// known.
 	Lag *int64 `json:"lag,omitempty"`
 	// PartitionsWithoutLag counts the partitions whose records are not in Lag, because the group has acknowledged

@@ -27,7 +27,7 @@ const (
 	Throttled
 )
 
-// Sample counts the deliveries that have ended, and those of them with a fault.
+// Sample counts the deliveries that have ended, and the deliveries with a fault.
 type Sample struct {
 	Records    int64
 	Faulty     int64

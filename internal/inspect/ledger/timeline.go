@@ -304,7 +304,7 @@ func (v *View) addArrivalsAndLagToTimeline(
 		return
 	}
 
-	const slack = 10 * micros.Second // the live page asks every 5 s, so its newest column need not flicker
+	const slack = 10 * micros.Second // the web UI asks every 5 s, so its newest column need not flicker
 	snapshotAt := micros.FromTime(v.Brokers.At)
 	subject := account.timelineSubjectAtBroker(-1)
 	if account.Broker.Lag != nil && to >= v.QueriedAt {

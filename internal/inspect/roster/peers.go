@@ -57,7 +57,8 @@ var podNamePattern = regexp.MustCompile(`^(.+?)(?:(?:-[b-df-hj-np-tv-xz0-9]{6,10
 // runs there.
 var addressHostnamePattern = regexp.MustCompile(`(-\d{1,3}){4}$`)
 
-// WorkloadOf returns what a name has in common with those of its replicas, or "" if it does not look like a replica's.
+// WorkloadOf returns what a name has in common with the names of its replicas, or "" if it does not look like a
+// replica's.
 func WorkloadOf(name string) string {
 	if parts := podNamePattern.FindStringSubmatch(name); parts != nil && !addressHostnamePattern.MatchString(name) {
 		return parts[1]

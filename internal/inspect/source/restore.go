@@ -34,7 +34,8 @@ func looksLikeOriginalEvent(line []byte) bool {
 // the fields that a collector has added. It returns nil if the result is no event.
 func restoreCanonicalEvent(object []byte, fields map[string]json.RawMessage) []byte {
 	var line bytes.Buffer
-	if json.Compact(&line, object) != nil || !auditline.HasCanonicalPrefix(line.Bytes()) || !isValidEvent(line.Bytes()) {
+	if json.Compact(&line, object) != nil || !auditline.HasCanonicalPrefix(line.Bytes()) ||
+		!isValidEvent(line.Bytes()) {
 		known := map[string]any{}
 		for _, key := range eventShape.keys {
 			var value any
@@ -72,7 +73,7 @@ func isValidEvent(line []byte) bool {
 	return err == nil
 }
 
-// jsonShape has the order of the keys in a part of a line. It is that of the fields in package event.
+// jsonShape has the order of the keys in a part of a line. It is the order of the fields in package event.
 type jsonShape struct {
 	keys     []string
 	children map[string]jsonShape

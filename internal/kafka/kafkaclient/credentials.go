@@ -129,7 +129,7 @@ func (c *credentialCache[T]) fetchAndStore(result *fetchResult[T]) {
 }
 
 // newSecretFileReader returns a function that reads the file of the setting NAME_file for an authentication. It reads
-// the file once, so that a mistake shows before the first connection. While the file is gone or empty, its last content
+// the file once, so that an error shows before the first connection. While the file is gone or empty, its last content
 // serves: the kubelet empties the volume of an optional Secret that is being replaced. Whether that is still valid, the
 // broker decides.
 func newSecretFileReader(name, path string) (func(context.Context) (string, error), error) {

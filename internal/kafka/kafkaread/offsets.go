@@ -20,7 +20,8 @@ const (
 )
 
 // Offsets returns an offset for each partition. at is Start, End, StableEnd, or a time in milliseconds since 1970. For
-// a time, the offset is that of the first record at or after it, or else the end. A partition that is left out has 0.
+// a time, the offset is the offset of the first record at or after it, or else the end. A partition that is left out
+// has 0.
 func (c *Client) Offsets(ctx context.Context, topic *Topic, at int64) (offsets []int64, err error) {
 	// The ends come first, so that a record that arrives in between is not passed over.
 	if at >= 0 {

@@ -28,7 +28,7 @@ const (
 	CleanupPolicy  = "cleanup.policy"
 )
 
-// brokerPrefix turns a setting of a group into that of the brokers, which is the only one before Kafka 4.3.
+// brokerPrefix turns a setting of a group into the setting of the brokers, which is the only one before Kafka 4.3.
 const brokerPrefix = "group."
 
 // Number returns a setting, or 0 if it is unknown.

@@ -66,7 +66,7 @@ func (p Pattern) Covers(q Pattern) bool {
 }
 
 // overlapsOrCovers reports whether the two patterns can be matched against each other. A star may match any part of the
-// other pattern. If covers is true, only the wildcards of p count, and those of q are treated as characters.
+// other pattern. If covers is true, only the wildcards of p count, and the wildcards of q are treated as characters.
 func (p Pattern) overlapsOrCovers(q Pattern, covers bool) bool {
 	a := []rune(p)
 	b := []rune(q)

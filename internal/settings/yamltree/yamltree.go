@@ -17,7 +17,7 @@ import (
 	"go.yaml.in/yaml/v4/plugin/loaderlimits"
 )
 
-// Error is a mistake in a text. Lines and columns count from 1.
+// Error is an error in a text. Lines and columns count from 1.
 type Error struct {
 	Line, Column  int
 	Problem, Hint string

@@ -19,7 +19,7 @@ type Delivery struct {
 	responseSeconds float64 // how long the broker takes to answer
 }
 
-// Deliver adds a delivery. markers are those of its offsets that have no record.
+// Deliver adds a delivery. markers are the offsets that have no record.
 func (c Consumer) Deliver(at float64, first, last int64, count int, markers ...int64) *Delivery {
 	d := &Delivery{Consumer: c, At: at, First: first, Last: last, Count: count, Until: at + c.lockSeconds()}
 	flagged := ""

@@ -44,7 +44,7 @@ type Log struct {
 	To   io.Writer // if it is set, it gets the lines at once, and the Log keeps none
 	Skew float64   // how far the clock is ahead
 
-	Version string // of the proxies; "test" if it is empty
+	Version string // the version of the proxies; "test" if it is empty
 
 	Limit       int    // the delivery limit; Limit if it is 0
 	LimitSource string // "broker" if it is empty

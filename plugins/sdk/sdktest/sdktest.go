@@ -37,7 +37,7 @@ type Request struct {
 }
 
 // Send asks a policy about the request as the proxy does, and then shows it the outcome if it is a policy.Observer. The
-// result has one piece for each record, which says what the broker gets. The error is that of the policy, or says why
+// result has one piece for each record, which says what the broker gets. The error is from the policy, or says why
 // its verdict is not valid.
 func (r Request) Send(p policy.Policy) ([]policy.Piece, error) {
 	chain, err := policy.NewChain(policy.Member{Policy: p, Timeout: time.Minute}) // a test must pass on a busy machine

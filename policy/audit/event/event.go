@@ -305,16 +305,16 @@ type UnansweredFetches struct {
 	Group         string `json:"group"`
 	BrokerID      int32  `json:"broker_id"`
 	Count         int64  `json:"count"`
-	DeliveryLimit int    `json:"delivery_limit,omitempty"` // of the group, if the proxy knew it
+	DeliveryLimit int    `json:"delivery_limit,omitempty"` // 0 if the proxy did not know it
 }
 
 // Policy describes a configured policy. It has none of the policy's own settings, which may be secret.
 type Policy struct {
 	Name    string   `json:"name"`
 	Builtin string   `json:"builtin,omitempty"`      // also for a stock plugin
-	SHA256  string   `json:"sha256,omitempty"`       // of a plugin's program
-	Files   []string `json:"files_sha256,omitempty"` // of its other files
-	// of the settings of a built-in policy; those of other plugins may have secrets
+	SHA256  string   `json:"sha256,omitempty"`       // checksum of a plugin's binary
+	Files   []string `json:"files_sha256,omitempty"` // checksums of the plugin's other files
+	// checksum of the settings of a built-in policy; the settings of other plugins may have secrets
 	Config      string `json:"config_sha256,omitempty"`
 	OnFailure   string `json:"on_failure"`
 	DryRun      bool   `json:"dry_run,omitempty"`
@@ -358,7 +358,7 @@ const (
 type Previous struct {
 	Sink   string `json:"sink"`
 	Ended  string `json:"ended"`            // Stopped, CutOff or Unknown
-	Stream string `json:"stream,omitempty"` // of the last whole line; Seq, too
+	Stream string `json:"stream,omitempty"` // Stream and Seq identify the last complete event
 	Seq    uint64 `json:"seq,omitempty"`
 	Torn   bool   `json:"torn,omitempty"` // an incomplete line follows the last whole one
 }

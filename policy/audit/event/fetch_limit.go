@@ -26,7 +26,7 @@ type FetchLimit struct {
 	LeaveUnseen bool `json:"leave_unseen,omitempty"`
 	AtStop      bool `json:"at_stop,omitempty"` // it has ended only because the proxy has stopped
 
-	Positions *Positions `json:"positions,omitempty"` // of a pause, once the proxy has asked a broker
+	Positions *Positions `json:"positions,omitempty"` // start offsets in a pause, once the proxy has queried a broker
 }
 
 // Positions names the partitions in which the brokers have stored no start offset for a paused group. Such a group can

@@ -7,7 +7,7 @@ import (
 )
 
 // Up to 0.7.0, policies stated some facts only in their reasons. This is the one file that reads those, for older logs
-// and plugins. Its texts are those of these releases, whatever the policies say today.
+// and plugins. Its texts are from these releases, whatever the policies say today.
 
 // Facts returns Cause and Rules. If the action has neither, it takes them from the reason of an older release.
 func (a *Action) Facts() (cause string, rules []string) {

@@ -30,7 +30,7 @@ var errUnknownFormat = errors.New("not a dead letter of a known format")
 // maxRecordFormat is the highest first byte that a later format may use.
 const maxRecordFormat = 31
 
-// ErrNewerFormat means that bytes are in a later format than that of Append.
+// ErrNewerFormat means that bytes are in a later format than the format of Append.
 var ErrNewerFormat = errors.New("a newer ackproxy has written the dead letter (use that version)")
 
 // Own copies the key, the value and the first headerCount headers, so that the record no longer refers to the batch

@@ -138,7 +138,7 @@ func (r *redriver) markLegacyReplays(ctx context.Context) error {
 	return err
 }
 
-// maxRedriveClockSkew is how far the clock of a redrive may have been behind that of a proxy.
+// maxRedriveClockSkew is how far the clock of a redrive may have been behind the clock of a proxy.
 const maxRedriveClockSkew = 5 * time.Minute
 
 // markReplaysFoundInTarget marks the records whose copies are in the target.

@@ -8,7 +8,7 @@ import (
 )
 
 // injectHeartbeatError puts the error of m into the response to a ShareGroupHeartbeat. It returns nil to send the
-// original, for example if the broker has already answered with an error. It also removes the assignment, because a
+// original, for example if the broker has already responded with an error. It also removes the assignment, because a
 // broker never sends one with an error.
 func (m *Merge) injectHeartbeatError(frame []byte, bodyOffset int, version int16) ([]byte, error) {
 	resp := kmsg.NewPtrShareGroupHeartbeatResponse()

@@ -8,7 +8,7 @@ import (
 	"github.com/ackproxy/ackproxy/policy"
 )
 
-// row is one partition of an answer: the result of its acknowledgements, and everything else as text.
+// row is one partition of a response: the result of its acknowledgements, and everything else as text.
 type row struct {
 	policy.PartitionID
 	code    int16
@@ -16,7 +16,7 @@ type row struct {
 	rest    string
 }
 
-// seenAnswer is the answer to any carrier.
+// seenAnswer is the response to any carrier.
 type seenAnswer struct {
 	code    int16
 	message string
@@ -219,7 +219,8 @@ func ackRowsOf(topics codec.Array[codec.AckResultTopic]) (rows []row) {
 	return rows
 }
 
-// checkMerge creates the broker's answer to the forwarded request, and checks that the client gets what the rules say.
+// checkMerge creates the broker's response to the forwarded request, and checks that the client gets what the rules
+// say.
 func checkMerge(g *gen, d *policy.Decision, forwarded asRead, merged *int) error {
 	frame := brokerAnswers(g, forwarded.topics)
 	was, outcome := readReply(g, frame)

@@ -9,7 +9,7 @@ import (
 	"github.com/ackproxy/ackproxy/policy"
 )
 
-// If nothing is withheld and no reply is edited, the answer needs no change. The broker decides about types that a
+// If nothing is withheld and no reply is edited, the response needs no change. The broker decides about types that a
 // policy has changed.
 func TestNoMerge(t *testing.T) {
 	d := of(same(0, 1, 1), changedTo(2, 3, 3, 2))
@@ -22,7 +22,7 @@ func TestNoMerge(t *testing.T) {
 	}
 }
 
-// answerTo returns the frame of an answer with this body.
+// answerTo returns the frame of a response with this body.
 func answerTo(body []byte) []byte {
 	return setSizePrefix(append((&codec.ResponseHeader{CorrelationID: 8, Version: 1}).Append(make([]byte, 4)), body...))
 }
@@ -61,7 +61,7 @@ func TestMergeAddsAckResult(t *testing.T) {
 	}
 }
 
-// If a tolerated answer is changed, only the parts that were read are passed on. An answer that cannot be read is an
+// If a tolerated answer is changed, only the parts that were read are passed on. A response that cannot be read is an
 // error.
 func TestMergeReads(t *testing.T) {
 	m := NewMerge(of(held(0, 9, 1)), policy.ShareAcknowledge)

@@ -28,7 +28,7 @@ func BenchmarkRewrite(b *testing.B) {
 	}
 }
 
-// BenchmarkMerge adds an error code to an answer with one row, and to one with a megabyte of records.
+// BenchmarkMerge adds an error code to a response with one row, and to one with a megabyte of records.
 func BenchmarkMerge(b *testing.B) {
 	for name, records := range map[string]int{"small": 0, "1MiB": 1 << 20} {
 		b.Run(name, func(b *testing.B) {

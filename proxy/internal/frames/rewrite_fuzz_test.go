@@ -110,8 +110,8 @@ func FuzzRewrite(f *testing.F) {
 	})
 }
 
-// FuzzMerge merges into any bytes as an answer. The code must not panic. It returns an error, or an answer that can be
-// read exactly and has an error code for everything that was withheld.
+// FuzzMerge merges into any bytes as a response. The code must not panic. It returns an error, or a response that can
+// be read exactly and has an error code for everything that was withheld.
 func FuzzMerge(f *testing.F) {
 	n := 0
 	frametest.Seeds(f, "response", func(g frametest.Frame) {

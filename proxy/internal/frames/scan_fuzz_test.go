@@ -13,7 +13,7 @@ import (
 	"github.com/ackproxy/ackproxy/proxy/internal/leases"
 )
 
-// tailedKeys are the answers that the scanner reads, with the known versions.
+// tailedKeys are the responses that the scanner reads, with the known versions.
 var tailedKeys = []struct{ key, from, versions int16 }{
 	{codec.KeyProduce, 10, 4},
 	{codec.KeyFetch, 16, 3},
@@ -33,7 +33,7 @@ func windowed(body []byte, n int) *scanner {
 	}}
 }
 
-// FuzzScan reads any bytes as an answer. The code must not panic, and the result must be the same for the whole frame
+// FuzzScan reads any bytes as a response. The code must not panic, and the result must be the same for the whole frame
 // and for parts. If codec or kmsg can read the bytes strictly, the results must agree.
 func FuzzScan(f *testing.F) {
 	frametest.Seeds(f, "response", func(g frametest.Frame) {
@@ -105,7 +105,7 @@ func FuzzScan(f *testing.F) {
 	})
 }
 
-// FuzzTail reads any bytes as the end of an answer. It then writes them with another host, but with the same size.
+// FuzzTail reads any bytes as the end of a response. It then writes them with another host, but with the same size.
 func FuzzTail(f *testing.F) {
 	frametest.Seeds(f, "response", func(g frametest.Frame) {
 		for _, k := range tailedKeys {

@@ -16,7 +16,7 @@ import (
 	"github.com/ackproxy/ackproxy/proxy/internal/leases"
 )
 
-// walked reads the body of an answer, and returns the result and the tail.
+// walked reads the body of a response, and returns the result and the tail.
 func walked(key, version int16, body []byte) (*Response, *responseTail, error) {
 	a := &Response{
 		Key:            key,

@@ -98,7 +98,7 @@ func TestHolderFollowsTheConnections(t *testing.T) {
 	}
 }
 
-// The broker may deliver a released record again before the answer to the Release has come over the other connection.
+// The broker may deliver a released record again before the response to the Release has come over the other connection.
 func TestRedeliveryOvertakesItsRelease(t *testing.T) {
 	var lapses []policy.LapseReason
 	s := New(0, func(l *policy.Lapse) { lapses = append(lapses, l.Why) })

@@ -22,7 +22,7 @@ type fact struct {
 const modelOffsets = 40
 
 // deliver has the same effect as rangesToSpans and overlay. If several ranges contain an offset, the one that begins
-// first counts. If those begin at the same offset, the first one in the answer counts.
+// first counts. If those begin at the same offset, the first one in the response counts.
 func (m model) deliver(a *FetchResult) {
 	added := model{}
 	for first := int64(0); first < modelOffsets; first++ {

@@ -304,7 +304,7 @@ func TestLapses(t *testing.T) {
 	step("the connection is closed", "g/m 3: 28 to 40, 3")
 }
 
-// TestLapsesWaitForAnswers: a broker may answer an acknowledgement long after the lock has run out. Only the answer
+// TestLapsesWaitForAnswers: a broker may answer an acknowledgement long after the lock has run out. Only the response
 // decides whether the lease has lapsed.
 func TestLapsesWaitForAnswers(t *testing.T) {
 	for code, want := range map[int16]int{0: 5, 121: 10} {
@@ -388,7 +388,7 @@ func held(m *Member, at policy.PartitionID, first, last int64) []policy.Acquisit
 	var topics codec.Array[codec.AckTopic]
 	topics.Append(acknowledges(at, first, last))
 	all := m.Held(nil, topics)
-	// ends the request, so that no answer is expected
+	// ends the request, so that no response is expected
 	m.Settle(&policy.Outcome{Request: policy.Request{Held: all}, Reply: policy.Reply{State: policy.Lost}})
 	if len(all) > 0 {
 		return all[0].Acquired

@@ -266,7 +266,8 @@ func (w waitsInFrame) HandleFrame([]byte) ([]byte, error) {
 	return nil, nil
 }
 
-// An answer stays in the memory of its batch. Later batches must not read into that while a policy delays the answer.
+// A response stays in the memory of its batch. Later batches must not read into that while a policy delays the
+// response.
 func TestAnAnswerOutlastsItsBatch(t *testing.T) {
 	t.Parallel()
 	l, stop := runLoop(t)

@@ -26,9 +26,9 @@ const (
 	foreignCluster              // the response is from another cluster, which has the address of a broker
 )
 
-// reconcileCluster compares the cluster of a Metadata response with that of the learnt addresses. The response came
-// from the address from, over a connection that is open since opened. Only a bootstrap broker decides which cluster is
-// the right one.
+// reconcileCluster compares the cluster of a Metadata response with the cluster of the learnt addresses. The response
+// came from the address from, over a connection that is open since opened. Only a bootstrap broker decides which
+// cluster is the right one.
 func (n *nodeTable) reconcileCluster(
 	cluster string,
 	brokers map[int32]string,
@@ -78,7 +78,7 @@ func (n *nodeTable) knowsAnyBroker(brokers map[int32]string) bool {
 	return false
 }
 
-// VerifyCluster learns which cluster has answered. If it is a new one, clients of the old one are disconnected.
+// VerifyCluster learns which cluster has responded. If it is a new one, clients of the old one are disconnected.
 func (m *AddressMapper) VerifyCluster(cluster string, brokers map[int32]string) error {
 	t := m.topology
 	switch t.nodes.reconcileCluster(cluster, brokers, m.conn.Upstream, m.conn.Opened) {

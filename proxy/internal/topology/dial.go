@@ -121,7 +121,7 @@ func (t *Topology) dialBroker(
 	return l, err
 }
 
-// probeUnlessRecent probes an address, unless it has just answered. Clients that come at the same time wait for the
+// probeUnlessRecent probes an address, unless it has just responded. Clients that come at the same time wait for the
 // probe of the first.
 func (t *Topology) probeUnlessRecent(ctx context.Context, addr string) error {
 	ended := make(chan struct{})

@@ -23,7 +23,7 @@ const (
 	maxUnconfirmedBrokers  = 256 // brokers that only the host pattern has named; each has counters and metrics
 )
 
-// discovery decides whether the id in a server name is that of a broker. A client may have got the name from another
+// discovery decides whether the id in a server name is the id of a broker. A client may have got the name from another
 // replica, so no response need have shown the broker to this one.
 type discovery struct {
 	topology *Topology
@@ -128,7 +128,7 @@ func (d *discovery) knownAddresses() (all []string) {
 }
 
 // discoverByHostPattern serves a broker of a cluster that does not list its brokers for us. No byte of a client goes to
-// the address before it has answered as a broker does.
+// the address before it has responded as a broker does.
 func (d *discovery) discoverByHostPattern(id int32) (*Route, error) {
 	if !d.probes.Allow() {
 		return nil, errors.New("clients ask for too many unknown brokers")

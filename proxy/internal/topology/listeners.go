@@ -106,7 +106,7 @@ func (t *Topology) isProxyAddress(id int32, host string, port int32) bool {
 	named := host == planned.Host || host == bind || host == "localhost"
 
 	atOurHost := named || isLocalIP(ip)
-	if t.cfg.SNI != nil { // the port is that of a load balancer, so a broker on this machine may have the same
+	if t.cfg.SNI != nil { // the port is the port of a load balancer, so a broker on this machine may have the same
 		atOurHost = strings.EqualFold(strings.TrimSuffix(host, "."), planned.Host)
 	}
 	if err == nil && planned.Port == port && atOurHost {

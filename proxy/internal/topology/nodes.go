@@ -31,7 +31,7 @@ type nodeTable struct {
 	clusterChangedAt time.Time            // when the cluster last changed
 	listedAt         map[string]time.Time // when the cluster last listed each address
 	absentSince      map[int32]time.Time  // since when the cluster has not listed a learnt node
-	foreign          map[string]bool      // addresses at which another cluster has answered last
+	foreign          map[string]bool      // addresses at which another cluster has responded last
 	file             string               // the state file; empty: keep in memory only
 	unsaved          atomic.Bool          // a save is scheduled
 	saveMu           sync.Mutex           // guards file; separate from mu, because the disk may be slow

@@ -19,7 +19,8 @@ type Reachability struct {
 	Upstream    string // for the bootstrap route, all its addresses
 	Unreachable bool
 	Bootstrap   bool
-	Since       time.Time // when an unreachable bootstrap route last answered, or the latest dial of another has failed
+	// when an unreachable bootstrap route last responded, or the latest dial of another has failed
+	Since time.Time
 }
 
 // dialResults has the results of the dials for the clients of a route.

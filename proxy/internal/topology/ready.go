@@ -9,10 +9,10 @@ import (
 	"github.com/ackproxy/ackproxy/proxy/internal/frames"
 )
 
-// readinessWindow is how recently a broker must have answered for the proxy to be ready.
+// readinessWindow is how recently a broker must have responded for the proxy to be ready.
 const readinessWindow = 30 * time.Second
 
-// Ready returns nil if a client can work: a broker has answered within the last 30 seconds, and the proxy can serve at
+// Ready returns nil if a client can work: a broker has responded within the last 30 seconds, and the proxy can serve at
 // least one of the brokers that the cluster has named. Otherwise it returns the cause.
 func (t *Topology) Ready() error {
 	var err error
@@ -64,7 +64,7 @@ func (t *Topology) slowBrokerProbedAt() (latest time.Time) {
 	return latest
 }
 
-// MarkReached records that a broker has answered on a new connection.
+// MarkReached records that a broker has responded on a new connection.
 func (t *Topology) MarkReached() { t.reachedAt.Store(new(time.Now())) }
 
 // LastProbe returns whether a probe has ended, and the error of the latest one.

@@ -118,7 +118,7 @@ func TestStateIsMended(t *testing.T) {
 	}
 }
 
-// If the disk is slow to save the state file, no answer waits for it, and many new brokers cause only a few writes.
+// If the disk is slow to save the state file, no response waits for it, and many new brokers cause only a few writes.
 func TestStateDiskHangs(t *testing.T) {
 	const brokers = 300
 	s, err := openTopology(Config{Bootstrap: "127.0.0.1:0", StateDir: t.TempDir()})

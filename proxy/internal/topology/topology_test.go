@@ -86,7 +86,7 @@ func TestNodeWithTwoListeners(t *testing.T) {
 	}
 }
 
-// A broker without a valid port is left out of answers. It does not prevent a start.
+// A broker without a valid port is left out of responses. It does not prevent a start.
 func TestNodeBeyondLastPort(t *testing.T) {
 	t.Parallel()
 	cfg := Config{
@@ -226,7 +226,7 @@ func TestOddHosts(t *testing.T) {
 	}
 }
 
-// An answer that is still on its way from the old cluster cannot bring its brokers back.
+// A response that is still on its way from the old cluster cannot bring its brokers back.
 func TestLateAnswerOfTheOldCluster(t *testing.T) {
 	t.Parallel()
 	n := &nodeTable{bootstrap: []string{"b:1"}, cluster: "old", learnt: map[int32]string{1: "old:1"}}

@@ -23,7 +23,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/inspect/source"
 )
 
-// AdminServer serves the admin port: probes, metrics, profiles, recent events and the live page. It owns its listener.
+// AdminServer serves the admin port: probes, metrics, profiles, recent events and the web UI. It owns its listener.
 type AdminServer struct {
 	listener net.Listener
 	http     http.Server
@@ -145,7 +145,7 @@ func (a *App) webUINotes() []live.Note {
 	return all
 }
 
-// describeForWebUI describes this proxy for the live page.
+// describeForWebUI describes this proxy for the web UI.
 func (a *App) describeForWebUI() live.About {
 	var upstream []string
 	for _, u := range a.config.Upstream.Bootstrap {

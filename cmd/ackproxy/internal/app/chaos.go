@@ -85,7 +85,7 @@ func (a *App) ChaosOff(reason string) {
 	}
 }
 
-// chaosNotes returns a note for the live page while a scenario is armed.
+// chaosNotes returns a note for the web UI while a scenario is armed.
 func (a *App) chaosNotes() []live.Note {
 	if a.chaos == nil {
 		return nil

@@ -173,7 +173,7 @@ func (a *App) awaitFault(w http.ResponseWriter, r *http.Request) {
 		missing := describeMissingFaults(s.Rules, r.FormValue("rule"))
 		switch {
 		case !s.Armed && (s.Rules == nil || r.FormValue("scenario") != "latest"):
-			// the faults may be those of an earlier test
+			// the faults may be from an earlier test
 			http.Error(w, strings.TrimSuffix("nothing is armed: "+s.Ended, ": "), http.StatusConflict)
 		case s.DryRun:
 			http.Error(w, "no fault was injected: the scenario is a dry run", http.StatusConflict)

@@ -18,7 +18,7 @@ import (
 // warnEndpoints warns about rules that tell clients an address where the proxy does not listen, or not on all their
 // connections.
 func warnEndpoints(p *config.Policy, c *config.Config) error {
-	parsed, _ := settings.ReadOptional[endpoints.Config](p.Config) // checkEndpoints has reported the mistakes
+	parsed, _ := settings.ReadOptional[endpoints.Config](p.Config) // checkEndpoints has reported the errors
 	var all []error
 	for i, r := range parsed.Rules {
 		if dependsOnListener(r.Match.Listener) {

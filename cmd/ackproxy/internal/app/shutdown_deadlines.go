@@ -19,7 +19,7 @@ type shutdownDeadlines struct {
 }
 
 const (
-	maxShutdownStep    = time.Second // between two of the stopTimes, and from the last one to the kill
+	maxShutdownStep    = time.Second // between two of the shutdown deadlines, and from the last one to the kill
 	flushPollInterval  = 50 * time.Millisecond
 	slowFlushThreshold = 1500 * time.Millisecond // shorter than the 2 s that Kubernetes gives every container
 )
@@ -42,7 +42,7 @@ func newShutdownDeadlines(signalled time.Time, grace time.Duration) shutdownDead
 	}
 }
 
-// withShutdownDeadline returns a context that ends at one of the stopTimes, unless that is zero.
+// withShutdownDeadline returns a context that ends at one of the shutdown deadlines, unless that is zero.
 func (a *App) withShutdownDeadline(ctx context.Context, end time.Time) (context.Context, context.CancelFunc) {
 	if end.IsZero() {
 		return context.WithCancel(ctx)

@@ -106,7 +106,7 @@ func isWildcardHost(host string) bool {
 	return host == "" || (ip != nil && ip.IsUnspecified())
 }
 
-// checkSinks finds sinks that write to the same place, including those of audit policies.
+// checkSinks finds sinks that write to the same place, including the sinks of audit policies.
 func (l *loader) checkSinks() {
 	var all []audit.Sink
 	var paths []string

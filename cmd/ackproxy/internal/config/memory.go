@@ -15,7 +15,7 @@ import (
 // Memory has what follows from the memory limit, apart from settings. Without a limit, all of it is zero.
 type Memory struct {
 	AuditQueue    int64    // bytes of events that wait to be encoded, in all audit logs; 0: the default of each
-	RecentLines   int64    // bytes of lines for the live page and tail; 0: the default
+	RecentLines   int64    // bytes of lines for the web UI and tail; 0: the default
 	LargestBatch  int64    // bytes of a record batch that is fetched again, or of the window of its codec
 	LargestRecord int64    // bytes of a record in a compressed batch
 	Lowered       []string // the budgets that were lowered, as "path=size"

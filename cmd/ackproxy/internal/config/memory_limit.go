@@ -28,8 +28,8 @@ func ContainerLimit(bytes int64) MemoryLimit {
 	return MemoryLimit{Go: bytes - uncounted, Container: bytes}
 }
 
-// ReadMemoryLimit returns the limit of this process: that of its cgroup, in version 1 or 2, or GOMEMLIMIT if that is
-// lower. With an error, the result considers only GOMEMLIMIT.
+// ReadMemoryLimit returns the limit of this process: the limit of its cgroup, in version 1 or 2, or GOMEMLIMIT if that
+// is lower. With an error, the result considers only GOMEMLIMIT.
 func ReadMemoryLimit() (MemoryLimit, error) {
 	var variable int64
 	if os.Getenv(memoryVariable) != "" {

@@ -17,7 +17,7 @@ func (m MemoryLimit) bytesWithoutPluginOverhead() int64 {
 }
 
 // divideMemoryAmongStockPlugins gives each stock plugin its part of the limit. Each process collects its garbage by its
-// own limit, so the limits together must not exceed that of the container.
+// own limit, so the limits together must not exceed the limit of the container.
 func (c *Config) divideMemoryAmongStockPlugins(limit MemoryLimit, b *budgets, scale int) {
 	m := &c.Memory
 	if limit.stockPlugins == 0 {

@@ -18,7 +18,7 @@ type Result struct {
 
 // Options are the flags of the command.
 type Options struct {
-	Image string // of the sidecar, unless the pod has an annotation; empty means that of the values
+	Image string // the sidecar's image, unless the pod has an annotation; empty means the image in the values
 	// nil means the defaults of the chart, and that a sidecar from an earlier injection keeps what it has
 	Values *Values
 
@@ -91,8 +91,8 @@ func (v *visitor) collectDataSources(value any) {
 	}
 }
 
-// visitPodTemplates finds pod templates by their shape, so that it knows those of custom resources too. value stands
-// under key in the Kubernetes object owner.
+// visitPodTemplates finds pod templates by their shape, so that it knows the templates of custom resources too. value
+// stands under key in the Kubernetes object owner.
 func (v *visitor) visitPodTemplates(value any, key string, owner object) error {
 	for _, item := range objectList(value) {
 		if err := v.visitPodTemplates(item, key, owner); err != nil {

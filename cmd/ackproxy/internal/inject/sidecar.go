@@ -77,7 +77,7 @@ func (p *pod) addSidecar() {
 // setLifecycleEnv tells the sidecar how long it has after SIGTERM, and whether its files end with the pod. Users may
 // have replaced the volume.
 func (p *pod) setLifecycleEnv() {
-	const defaultGracePeriod = "30" // of Kubernetes
+	const defaultGracePeriod = "30" // Kubernetes' default
 	if !p.values.hasSetting("drain.grace_period") {
 		p.setSidecarEnv("ACKPROXY_DRAIN_GRACE_PERIOD",
 			cmp.Or(stringField(p.spec, "terminationGracePeriodSeconds"), defaultGracePeriod)+"s")

@@ -18,7 +18,7 @@ import (
 // reach the topic. Either way, its last events are missing.
 type Silent struct {
 	Stream string
-	Groups []string  // its own and those of its replicas; empty: any
+	Groups []string  // its own and the groups of its replicas; empty: any
 	Heard  time.Time // its last heartbeat, or else its start, by the brokers' clock
 	// NearRecord says that it had offsets close to the record.
 	NearRecord bool

@@ -19,11 +19,11 @@ type File struct {
 }
 
 // Overrides says which settings the YAML configuration has. The file's keys for them are not read, so they cannot be
-// mistakes.
+// errors.
 type Overrides struct{ SASL, CA, Certificate, ServerName bool }
 
 // Parse reads the content of the file at path. It opens no trust store or key store. The File is usable only without
-// mistakes.
+// errors.
 func Parse(path string, data []byte, overrides Overrides) (file *File, mistakes, warnings []*settings.Mistake) {
 	r := newReader(path, data, overrides)
 	file = &File{Path: path}
@@ -78,7 +78,7 @@ func (r *reader) newErrorAtKey(key, problem, hint string) *settings.Mistake {
 	return m
 }
 
-// addError keeps only the first mistake of a key, because later ones follow from it.
+// addError keeps only the first error of a key, because later ones follow from it.
 func (r *reader) addError(key, problem, hint string) {
 	if !slices.ContainsFunc(r.mistakes, func(m *settings.Mistake) bool { return m.Key == key }) {
 		r.mistakes = append(r.mistakes, r.newErrorAtKey(key, problem, hint))

@@ -46,7 +46,7 @@ func (r *reader) readSASL() *SASL {
 	return s
 }
 
-// readSASLMechanism returns "" after a mistake.
+// readSASLMechanism returns "" after an error.
 func (r *reader) readSASLMechanism() string {
 	key := r.firstKeyWithValue("sasl.mechanism", "sasl.mechanisms")
 	name := strings.ToUpper(r.propertyValue(key))

@@ -92,7 +92,7 @@ type listedPackage struct {
 	Imports, TestImports, XTestImports []string
 }
 
-// concurrentSuites returns those of the packages whose tests start goroutines or processes.
+// concurrentSuites returns the packages whose tests start goroutines or processes.
 func concurrentSuites(ctx context.Context, packages []string) (all []*suite, err error) {
 	cmd := exec.CommandContext(ctx, "go", append([]string{"list", "-json"}, packages...)...)
 	cmd.Stderr = os.Stderr

@@ -48,7 +48,7 @@ type Dir struct {
 	mu      sync.Mutex
 	path    string        // base, or base with a number
 	lock    *dirlock.Lock // nil: the directory is not in use yet
-	adopted bool          // the directory was that of a proxy with other sinks
+	adopted bool          // the directory was used by a proxy with other sinks
 	resumed bool          // its last user is known to have had the same sinks
 }
 

@@ -22,7 +22,7 @@ type Entry struct {
 	// Data begins with room for the commit marks. The creator appends the record.
 	Data  []byte
 	Owner fair.Owner
-	// LastSeq is the number of the record's last line. For a record without lines, it is that of the line before.
+	// LastSeq is the number of the record's last line. For a record without lines, it is the number of the line before.
 	LastSeq uint64
 
 	// Only the Journal uses the rest, with its lock.

@@ -193,7 +193,7 @@ func setRequestCommitMark(e *Entry) {
 	e.savedBytes = len(e.Data)
 }
 
-// setResponseCommitMark sets the second commit mark. Its CRC goes on from that of the first.
+// setResponseCommitMark sets the second commit mark. Its CRC goes on from the CRC of the first.
 func setResponseCommitMark(e *Entry) {
 	record := e.Record()
 	first := le.Uint32(e.Data[4:]) ^ uint32(e.number)

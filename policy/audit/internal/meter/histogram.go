@@ -7,8 +7,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// histogramVec has a histogram for each group and topic. Unlike those of the Prometheus client, it observes a value for
-// any number of records in one step: a single range can have thousands.
+// histogramVec has a histogram for each group and topic. Unlike the histograms of the Prometheus client, it observes a
+// value for any number of records in one step: a single range can have thousands.
 type histogramVec struct {
 	desc   *prometheus.Desc
 	bounds []float64

@@ -107,7 +107,7 @@ func (d *Decoder) Decode(data []byte) (*Record, error) {
 	return r, nil
 }
 
-// ClearIdentityCache lets go of the identities, since those of closed connections never come again.
+// ClearIdentityCache lets go of the identities, since the identities of closed connections never come again.
 func (d *Decoder) ClearIdentityCache() { d.identities = nil }
 
 // resetForReuse empties a slice. It lets go of the memory that a very large record needed.

@@ -24,8 +24,8 @@ const (
 	maxConfirmed          = 1 << 14
 )
 
-// floodLimiter limits the lines that a client without rights can cause: those of requests without any effect. A record
-// is in one of three tiers:
+// floodLimiter limits the lines that a client without rights can cause: lines about requests without any effect. A
+// record is in one of three tiers:
 //
 //	tier      the request                                       pays from the rate   beyond the rate, or with a full queue
 //	relevant  may have had an effect, or its connection has     no                   lines, or a gap

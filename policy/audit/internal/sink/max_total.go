@@ -46,7 +46,7 @@ func (r *rotator) expireBySize() error {
 	return errors.Join(errs...)
 }
 
-// isOversized reports whether a size is more than twice that of any file that is rotated under MaxTotal.
+// isOversized reports whether a size is more than twice the size of any file that is rotated under MaxTotal.
 func (r *rotator) isOversized(size int64) bool { return size > r.MaxTotal/4 }
 
 // filesBeyondMaxTotal returns the files that do not fit, newest first, and the room that the others leave. It reserves

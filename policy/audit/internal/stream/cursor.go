@@ -19,7 +19,7 @@ import (
 type CursorConfig struct {
 	Name        string
 	Backlog     *journal.Backlog // nil: lines wait only in memory; the cursor closes it
-	MemoryBytes int64            // room in addition to that of the backlog
+	MemoryBytes int64            // room in addition to the capacity of the backlog
 	// Remote says that the sink is not expected to take lines at once. They go to the backlog immediately, and count as
 	// written there.
 	Remote       bool
@@ -66,7 +66,7 @@ func newCursor(s *Stream, index int, cfg CursorConfig) *Cursor {
 	c.health.lastProgressAt = time.Now()
 
 	if cfg.Backlog != nil {
-		// The lines of earlier runs return their capacity piece by piece, like those of this run.
+		// The lines of earlier runs return their capacity piece by piece, like the lines of this run.
 		earlier := fair.Owner{Connection: "earlier runs", Confirmed: true}
 		for _, part := range cfg.Backlog.CompressedExtents() {
 			if part.Text > 0 {

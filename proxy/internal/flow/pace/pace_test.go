@@ -318,7 +318,7 @@ func TestCapFallsAfterABatchOfSeveralLocks(t *testing.T) {
 func TestDipOfTheCapDoesNotEndTheEasing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := pausedWorker(groupPause)
-		var held []leases.Delivery // two answers of each broker, as franz-go holds them
+		var held []leases.Delivery // two responses of each broker, as franz-go holds them
 		for i := range int32(6) {
 			held = append(held, w.fetch(i%3, 500))
 		}

@@ -42,7 +42,7 @@ type Members struct {
 type member struct {
 	fetchlimit.Member
 	rule       fetchlimit.Limit // the rule that has removed it
-	lastSeenAt time.Time        // when a broker last answered one of its heartbeats, or else its first paused fetch
+	lastSeenAt time.Time        // when a broker last responded to one of its heartbeats, or else its first paused fetch
 
 	hasLeft      bool // the broker has confirmed a leave
 	holdsRecords bool // it is out only because it holds records

@@ -31,15 +31,15 @@ type Options struct {
 	Records int64 // records to produce; 0 means no limit, and needs Once to be false
 	Members int   // 1 to MaxMembers
 	Brokers int   // 1 to MaxBrokers
-	Proxies int   // up to Members; more than one write to a topic, and the page is that of the fleet
+	Proxies int   // up to Members; more than one write to a topic, and the page is for the fleet
 	Once    bool  // stop when every record is settled; otherwise produce at Rate until stopped
 	Rate    int64 // records a second if Once is false
 	Seed    uint64
 	TLS     bool    // use TLS everywhere
 	Screen  *Screen // where to draw the progress; may be nil
-	Page    string  // address of the live page, for the screen; may be empty
+	Page    string  // address of the web UI, for the screen; may be empty
 
-	Admin net.Listener    // for the live page; may be nil
+	Admin net.Listener    // for the web UI; may be nil
 	Ports portrange.Range // the ports for brokers, proxies and the page
 
 	// Between, if set, wraps the writer that compares the audit log with the members. Tests use it to inject mistakes.

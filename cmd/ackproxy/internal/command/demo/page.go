@@ -11,7 +11,7 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
 )
 
-// listenAndAnnounceWebUI prints the address of the live page, and binds its port for the proxy.
+// listenAndAnnounceWebUI prints the address of the web UI, and binds its port for the proxy.
 func listenAndAnnounceWebUI(cmd *cobra.Command, o *Options, open bool) (net.Listener, error) {
 	ln, err := listenForPage(o)
 	if err != nil {

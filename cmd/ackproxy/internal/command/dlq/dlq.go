@@ -170,7 +170,7 @@ func (f *dlqFlags) locationWithoutPolicy(cmd *cobra.Command) (dlqLocation, error
 	return dlqLocation{opts: opts, names: dlqname.Scheme{Prefix: defaultPrefix}}, nil
 }
 
-// suggestDLQCommand returns a dlq command for the same cluster as that of cmd.
+// suggestDLQCommand returns a dlq command for the same cluster as cmd.
 func suggestDLQCommand(cmd *cobra.Command, name string, args ...string) string {
 	cluster := cli.ConnectionFlags(cmd, "config", "policy", "cluster", "bootstrap", "from", "upstream", "source")
 	return suggest.Command(slices.Concat([]string{"dlq", name}, cluster, args)...)

@@ -373,7 +373,7 @@ func (o *options) analyzeAuditTopic(cmd *cobra.Command) (*analysis, error) {
 	}
 
 	a.addGapForDamagedLines()
-	// The brokers' clock may differ from that of the proxies, which would make fresh locks look expired.
+	// The brokers' clock may differ from the clock of the proxies, which would make fresh locks look expired.
 	if read.End.Sub(a.last) > time.Minute {
 		a.external.Now = read.End
 	}

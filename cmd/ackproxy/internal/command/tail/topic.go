@@ -77,7 +77,7 @@ func (m *topicMatcher) learnTopicID(line []byte) {
 	}
 }
 
-// resolveTopicID records whether an id is that of the wanted topic. The caller holds m.mu.
+// resolveTopicID records whether an id is the id of the wanted topic. The caller holds m.mu.
 func (m *topicMatcher) resolveTopicID(id string, matches bool) {
 	if matches || len(m.matches) < maxTopicIDs {
 		m.matches[id] = matches

@@ -19,7 +19,7 @@ import (
 
 const (
 	maxLastDeliveries = 100_000
-	maxNotes          = 10 // of each kind
+	maxNotes          = 10 // per kind
 	// staleAfter is the age of a status from which the follower counts as cut off. It waits for a broker then.
 	staleAfter = 5 * time.Second
 )

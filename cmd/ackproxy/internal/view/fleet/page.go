@@ -27,7 +27,7 @@ import (
 // pageBacklog is how many old records of each partition the page begins with.
 const pageBacklog = 10_000
 
-// Page is the live page of a fleet. It is also the collector of the fleet's metrics.
+// Page is the web UI of a fleet. It is also the collector of the fleet's metrics.
 type Page struct {
 	topic   *kafkalog.Topic
 	live    *live.Live

@@ -13,7 +13,7 @@ const maxEvictedRanges = 512 // ranges in a window
 // come: the end of a lock is written seconds later, and so is everything from a slow proxy.
 type evictedOffsets struct {
 	offsets     ranges.Set
-	lastEventAt micros.Time // time of the latest event about any of them, in microseconds
+	lastEventAt micros.Time // time of the latest event about any of them
 }
 
 func (o *evictedOffsets) addRange(first, last int64, changed micros.Time) {

@@ -17,7 +17,7 @@ const (
 	maxMemberRows = 1000
 )
 
-// A member's rates are those of the last minute, in steps of ten seconds.
+// A member's rates are measured over the last minute, in steps of ten seconds.
 const (
 	memberStep  = 10 * time.Second
 	memberSteps = 6
@@ -25,7 +25,7 @@ const (
 
 // memberRates counts what a member did with its records, in the current step and those before it.
 type memberRates struct {
-	first time.Time // of the first count
+	first time.Time // when the first count was made
 	steps [memberSteps + 1]struct {
 		number int64 // since 1970
 		counts [numCounters]int32

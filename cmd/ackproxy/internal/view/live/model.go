@@ -30,7 +30,7 @@ type model struct {
 	members     *simplelru.LRU[memberKey, *member]
 	joined      int         // number of members so far
 	size        int         // events that all windows retain
-	lastEventAt micros.Time // time of the latest event, in microseconds
+	lastEventAt micros.Time // time of the latest event
 	rates       *rates
 	groupRates  *simplelru.LRU[string, *rates] // rates of the latest groups
 	notes       noteSet
@@ -39,7 +39,7 @@ type model struct {
 	ruleTexts *simplelru.LRU[ruleKey, ruleText]
 
 	analysis    analysis
-	longestLock micros.Duration // in microseconds; a record can be held so long without an event
+	longestLock micros.Duration // a record can be held so long without an event
 
 	facts             *simplelru.LRU[string, *groupFacts] // by group
 	sink              string                              // see story.Log.Sink
@@ -68,8 +68,8 @@ type member struct {
 	group, id, client string
 	proxy, stream     string
 	// Events of several partitions come in any order, so their times decide whether the member has left.
-	leftAt, receivedAt micros.Time // when it last left, and last received records, in microseconds
-	lastEventAt        micros.Time // time of its latest event, in microseconds
+	leftAt, receivedAt micros.Time // when it last left, and last received records
+	lastEventAt        micros.Time // time of its latest event
 	rates              memberRates
 	holding
 }

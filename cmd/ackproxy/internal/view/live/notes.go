@@ -26,7 +26,7 @@ type Note struct {
 	Client string `json:"client_id,omitempty"` // only lock_ending, anomaly and findings
 	Until  int64  `json:"until,omitempty"`
 
-	EndUnknown bool `json:"end_unknown,omitempty"` // of a finding: it may have gone on after Until
+	EndUnknown bool `json:"end_unknown,omitempty"` // the finding may have gone on after Until
 
 	Records int64  `json:"records,omitempty"` // only lock_ending, dead letters and findings
 	Bytes   int64  `json:"bytes,omitempty"`   // only dead_letters_waiting, with Policy
@@ -44,7 +44,7 @@ type Note struct {
 	Rule     string `json:"rule,omitempty"` // that limits the deliveries
 	Text     string `json:"text,omitempty"` // the sentence for a kind that the page does not know
 
-	// The fields below are set for findings only. Their kinds are those of package findings, and they have Text.
+	// The fields below are set for findings only. Their kinds are from package findings, and they have Text.
 	Basis    findings.Basis `json:"basis,omitempty"`
 	Since    int64          `json:"since,omitempty"` // in milliseconds
 	Evidence []string       `json:"evidence,omitempty"`

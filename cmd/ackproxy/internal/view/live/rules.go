@@ -16,7 +16,7 @@ import (
 
 const (
 	maxDescribedRules = 4096
-	maxRuleLists      = 20 // of a group
+	maxRuleLists      = 20 // per group
 )
 
 // ruleKey identifies a rule by the checksum of its set, which is the same on all proxies that have it.

@@ -14,7 +14,7 @@ import (
 const (
 	maxGaps    = 256
 	maxStreams = 1 << 14 // of a group and topic, and with armed chaos
-	maxTopics  = 1 << 12 // of a group
+	maxTopics  = 1 << 12 // per group
 )
 
 // groupFacts is what the events of a group show beyond single records.

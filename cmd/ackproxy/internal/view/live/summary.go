@@ -11,7 +11,7 @@ import (
 // summaryView has what the page says about the selected group whatever its verdicts are, as the first rows of "ackproxy
 // report" do.
 type summaryView struct {
-	checksView // its Lag is that of the topics whose lag is known
+	checksView // its Lag is the sum over the topics whose lag is known
 
 	// Ongoing has the kinds of the findings that go on, for each question that has any.
 	Ongoing map[findings.Question][]findings.Kind `json:"ongoing,omitempty"`

@@ -56,7 +56,7 @@ type windowView struct {
 	Refused   int64          `json:"refused"`
 	Again     int64          `json:"again"`
 	Members   map[int]string `json:"members"`
-	Proxies   map[int]string `json:"proxies,omitempty"` // of the members, if there are several
+	Proxies   map[int]string `json:"proxies,omitempty"` // by member, if there are several proxies
 	Lag       *int64         `json:"lag,omitempty"`
 	Blocked   bool           `json:"blocked,omitempty"`
 	Runs      rangesView     `json:"runs"`
@@ -291,7 +291,7 @@ func (v *viewer) addPerSecondParts(parts map[string]any, m *model, now time.Time
 
 func (q *query) hidesGroup(group string) bool { return q.group != "" && group != q.group }
 
-// timelineGroup returns the chosen group, or else the most urgent one, or that of the open window.
+// timelineGroup returns the chosen group, or else the most urgent one, or the group of the open window.
 func (v *viewer) timelineGroup(m *model) string {
 	if chosen := cmp.Or(v.group, v.filter); v.group != "" || m.analysis.hasGroup(chosen) {
 		return chosen
@@ -408,7 +408,7 @@ func (w *window) sortScore(sortKey string, now time.Time, blocked bool) float64 
 		used = 1 - float64(w.firstLockExpiry.UnixMilli()-now.UnixMilli())/float64(w.lockMs)
 	}
 
-	age := int64(0) // of the oldest held record, in milliseconds
+	age := int64(0) // milliseconds for which the oldest record has been held
 	if w.oldestHeldSince > 0 {
 		age = now.UnixMilli() - w.oldestHeldSince.UnixMilli()
 	}

@@ -31,7 +31,7 @@ func (r *deliveryRange) recordCount() int64 { return r.last - r.first + 1 }
 
 // window is a share partition: the records in flight, and a few before them.
 type window struct {
-	lastEventAt micros.Time // time of its latest event, in microseconds
+	lastEventAt micros.Time // time of its latest event
 
 	id           string
 	group, topic string

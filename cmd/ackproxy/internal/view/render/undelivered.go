@@ -17,7 +17,7 @@ import (
 // NoDelivery is the state in JSON of a record of which the log has no delivery to a group.
 const NoDelivery story.State = "no_delivery"
 
-// ExplainedUndelivered is the JSON form of such a record. It begins like that of a story.
+// ExplainedUndelivered is the JSON form of such a record. It begins like the JSON of a story.
 type ExplainedUndelivered struct {
 	Record  story.Record      `json:"record"`
 	State   story.State       `json:"state"`

@@ -375,8 +375,8 @@ func (t *testCluster) close(deleteTopic bool) (err error) {
 	return err
 }
 
-// queryDeliveryLimit asks for the delivery limit of a group, and then for that of the brokers, because older ones have
-// no setting for groups. It returns 0 if there is no response.
+// queryDeliveryLimit asks for the delivery limit of a group, and then for the limit of the brokers, because older ones
+// have no setting for groups. It returns 0 if there is no response.
 func queryDeliveryLimit(ctx context.Context, cl *kgo.Client, group string) int {
 	resources := []kmsg.DescribeConfigsRequestResource{
 		{

@@ -12,8 +12,8 @@ import (
 	"github.com/ackproxy/ackproxy/codec"
 )
 
-// patchingListener is the listener of an embedded broker. It repairs the responses that differ from those of real
-// brokers, and that Java's client cannot read.
+// patchingListener is the listener of an embedded broker. It repairs the responses that differ from the responses of
+// real brokers, and that Java's client cannot read.
 type patchingListener struct {
 	net.Listener
 	topicName func(id [16]byte) string

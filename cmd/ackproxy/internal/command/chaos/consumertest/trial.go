@@ -36,7 +36,7 @@ type Options struct {
 	DeleteTopic     bool             // delete the topic that the test has created, so that another test can follow
 	Output          io.Writer        // receives the output of the consumer; may be nil
 	Warn            func(string)     // receives warnings about a new topic; may be nil
-	Compression     string           // of the records: a key of Compressions; empty means none
+	Compression     string           // a key of Compressions; empty means none
 	FixedLock       bool             // keep the lock of the scenario, even if the consumer is too slow for it
 	Ports           portrange.Range
 	Baselines       Baselines // shared by all tests of one consumer; may be nil
