@@ -51,7 +51,7 @@ func run() error {
 	if err != nil {
 		return err
 	}
-	conf, err := configure(ctx, dir)
+	conf, err := configure(dir)
 	if err != nil {
 		return err
 	}
@@ -105,7 +105,7 @@ func run() error {
 }
 
 // configure builds the example plugin and writes a configuration that runs it.
-func configure(ctx context.Context, dir string) (string, error) {
+func configure(dir string) (string, error) {
 	program, sha, err := gateway.Plugin(dir)
 	if err != nil {
 		return "", err

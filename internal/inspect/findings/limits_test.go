@@ -17,9 +17,10 @@ import (
 var seeds = flag.Int("seeds", 2, "how many logs the random tests write for each case")
 
 // seedCount returns how many logs a random test writes: weight times -seeds, or a fifth of that in a short run.
+// Tests choose among up to three variants by the seed, and a short run keeps them all.
 func seedCount(weight int) uint64 {
 	all := weight * *seeds
-	return uint64(testenv.Rounds(all, max(all/5, 1)))
+	return uint64(testenv.Rounds(all, max(all/5, min(weight, 3))))
 }
 
 func TestHealthyLogTakesNoRoom(t *testing.T) {

@@ -109,8 +109,11 @@ func (v *View) abandonedDeliveries() map[*Partition][]Abandoned {
 		for _, b := range m.batches {
 			for i := range b.ranges {
 				delivery := &b.ranges[i]
+				if delivery.hasAnyFlag(flagFinished | flagAcked) {
+					continue
+				}
 				isMarker := delivery.size() == 1 && delivery.partition.markers.At(delivery.first, delivery.first).Value
-				if delivery.hasAnyFlag(flagFinished|flagAcked) || v.mayBeTransactionMarker(b, delivery) || isMarker {
+				if v.mayBeTransactionMarker(b, delivery) || isMarker {
 					continue
 				}
 

@@ -51,10 +51,11 @@ func (s *Series) Merged() *Series {
 			section = mergeSimilarRows(section)
 		}
 
-		coversAllSubjects := len(section) == 1 && all[first.By] != nil &&
+		isSingleSummary := !detailed && len(section) == 1
+		coversAllSubjects := isSingleSummary && all[first.By] != nil &&
 			countDistinctSubjects(section[0].subjects) == countDistinctSubjects(
 				slices.Concat(all[first.By], section[0].subjects))
-		if !detailed && coversAllSubjects {
+		if coversAllSubjects {
 			last := len(merged.Rows) - 1
 			if last >= 0 && merged.Rows[last].measure == first.measure && merged.Rows[last].Detail == first.Detail {
 				continue // the rows by pod have the same records
