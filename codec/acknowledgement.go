@@ -25,7 +25,7 @@ type AckPartition struct {
 
 func (p *AckPartition) walkFields(w *walker) {
 	w.walkInt32("PartitionIndex", &p.PartitionIndex)
-	if w.hasLayout(hasMaxBytes) {
+	if w.hasOptionalFields(hasMaxBytes) {
 		w.walkInt32("PartitionMaxBytes", &p.PartitionMaxBytes)
 	}
 	walkArray(w, "AcknowledgementBatches", &p.Batches, &ackBatchShape)

@@ -12,56 +12,56 @@ type element interface {
 		AcquiredRecord | NodeEndpoint | Listener
 }
 
-// walkElements walks v n times, as consecutive elements of an array. It uses a switch over concrete types instead of an
-// interface method, because calls through an interface would move every element to the heap.
-func walkElements(w *walker, v any, n int) {
-	switch v := v.(type) {
+// readOrWriteElements walks elementPtr count times, as consecutive elements of an array. It uses a switch over concrete
+// types instead of an interface method, because calls through an interface would move every element to the heap.
+func readOrWriteElements(w *walker, elementPtr any, count int) {
+	switch v := elementPtr.(type) {
 	case *int32:
-		for w.nextElement(&n) {
+		for w.countDownElements(&count) {
 			w.walkInt32("", v)
 		}
 	case *AckTopic:
-		for w.nextElement(&n) {
+		for w.countDownElements(&count) {
 			v.walkFields(w)
 		}
 	case *AckPartition:
-		for w.nextElement(&n) {
+		for w.countDownElements(&count) {
 			v.walkFields(w)
 		}
 	case *AckBatch:
-		for w.nextElement(&n) {
+		for w.countDownElements(&count) {
 			v.walkFields(w)
 		}
 	case *ForgottenTopic:
-		for w.nextElement(&n) {
+		for w.countDownElements(&count) {
 			v.walkFields(w)
 		}
 	case *AckResultTopic:
-		for w.nextElement(&n) {
+		for w.countDownElements(&count) {
 			v.walkFields(w)
 		}
 	case *AckResult:
-		for w.nextElement(&n) {
+		for w.countDownElements(&count) {
 			v.walkFields(w)
 		}
 	case *FetchResultTopic:
-		for w.nextElement(&n) {
+		for w.countDownElements(&count) {
 			v.walkFields(w)
 		}
 	case *FetchResult:
-		for w.nextElement(&n) {
+		for w.countDownElements(&count) {
 			v.walkFields(w)
 		}
 	case *AcquiredRecord:
-		for w.nextElement(&n) {
+		for w.countDownElements(&count) {
 			v.walkFields(w)
 		}
 	case *NodeEndpoint:
-		for w.nextElement(&n) {
+		for w.countDownElements(&count) {
 			v.walkFields(w)
 		}
 	case *Listener:
-		for w.nextElement(&n) {
+		for w.countDownElements(&count) {
 			v.walkFields(w)
 		}
 	default:
@@ -69,9 +69,9 @@ func walkElements(w *walker, v any, n int) {
 	}
 }
 
-func (w *walker) nextElement(n *int) bool {
-	*n--
-	return *n >= 0 && !w.stopped
+func (w *walker) countDownElements(remaining *int) bool {
+	*remaining--
+	return *remaining >= 0 && !w.stopped
 }
 
 // Array is a view of an array in a frame, or an array built with Append. The zero value is empty. It stores the bytes,
@@ -82,7 +82,7 @@ func (w *walker) nextElement(n *int) bool {
 type Array[T element] struct {
 	raw    []byte
 	n      int32
-	layout layout
+	layout optionalFields
 }
 
 // Len returns the number of elements.
@@ -97,7 +97,7 @@ func (a Array[T]) All() iter.Seq[T] {
 func forEachElement[T element](a Array[T], yield func(T) bool) {
 	var e T
 	for ; a.n > 0; a.n-- {
-		size := tryReadPlainElement(&e, a.raw, a.layout)
+		size := tryReadUntaggedElement(&e, a.raw, a.layout)
 		if size == 0 {
 			break
 		}
@@ -109,7 +109,7 @@ func forEachElement[T element](a Array[T], yield func(T) bool) {
 
 	w := a.newElementReader()
 	for range a.n {
-		walkElements(&w, &e, 1)
+		readOrWriteElements(&w, &e, 1)
 		if w.stopped || !yield(e) {
 			return
 		}
@@ -129,13 +129,13 @@ func (a *Array[T]) Append(e T) {
 		}
 	}
 	w := walker{appending: true, out: a.raw, layout: builtLayout}
-	walkElements(&w, &e, 1)
+	readOrWriteElements(&w, &e, 1)
 	a.raw = w.out
 	a.n++
 }
 
 // walkArray walks an array. s is the shape of its elements.
-func walkArray[T element](w *walker, name string, a *Array[T], s *shape) {
+func walkArray[T element](w *walker, name string, a *Array[T], s *elementShape) {
 	if w.appending {
 		appendArray(w, a)
 		return
@@ -155,7 +155,7 @@ func walkArray[T element](w *walker, name string, a *Array[T], s *shape) {
 	} else if end, ok := s.trySkipElements(w.fast, start, n, w.layout); ok {
 		w.pos = end
 	} else {
-		walkElements(w, new(T), n)
+		readOrWriteElements(w, new(T), n)
 	}
 
 	*a = Array[T]{raw: w.in[start:w.pos:w.pos], n: int32(n), layout: w.layout}
@@ -165,7 +165,7 @@ func appendArray[T element](w *walker, a *Array[T]) {
 	w.out = binary.AppendUvarint(w.out, uint64(a.n)+1)
 	w.out = slices.Grow(w.out, len(a.raw))
 	for e := range a.All() {
-		walkElements(w, &e, 1)
+		readOrWriteElements(w, &e, 1)
 	}
 }
 
@@ -179,7 +179,7 @@ func walkElementsWithDiagnostics[T element](w *walker, a *Array[T], n int) {
 		if !plain {
 			w.openField(Field{At: w.pos, Type: Struct})
 		}
-		walkElements(w, &e, 1)
+		readOrWriteElements(w, &e, 1)
 		if !plain {
 			w.closeField()
 		}

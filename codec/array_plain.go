@@ -2,11 +2,11 @@ package codec
 
 import "encoding/binary"
 
-// tryReadPlainElement reads an element of an acknowledgement that has no tags and only short lengths, and returns its
-// size. It returns 0 for everything else, which a walker must read.
+// tryReadUntaggedElement reads an element of an acknowledgement that has no tags and only short lengths, and returns
+// its size. It returns 0 for everything else, which a walker must read.
 //
 // Leases, metrics and the audit each iterate over the acknowledgements of a request, and a walker is slow for that.
-func tryReadPlainElement(element any, b []byte, l layout) int {
+func tryReadUntaggedElement(element any, b []byte, l optionalFields) int {
 	end := 0
 	ok := false
 	switch e := element.(type) {
@@ -40,7 +40,7 @@ func tryReadPlainElement(element any, b []byte, l layout) int {
 }
 
 // tryReadPlainArray reads the array at b[at], if trySkipElements accepts it.
-func tryReadPlainArray[T element](b []byte, at int, s *shape, l layout) (a Array[T], end int, ok bool) {
+func tryReadPlainArray[T element](b []byte, at int, s *elementShape, l optionalFields) (a Array[T], end int, ok bool) {
 	if length, start, _ := readShortUvarint(b, at); length > 0 {
 		end, ok = s.trySkipElements(b, start, length-1, l)
 		if ok {

@@ -17,7 +17,7 @@ func (a Array[T]) Store(dst []byte) []byte {
 // Load makes a a view of what Store has appended at the start of b. It returns the size of that, or 0 if b does not
 // begin with an array.
 func (a *Array[T]) Load(b []byte) int {
-	if len(b) == 0 || layout(b[0]) >= layoutCount {
+	if len(b) == 0 || optionalFields(b[0]) >= layoutCount {
 		return 0
 	}
 
@@ -33,6 +33,6 @@ func (a *Array[T]) Load(b []byte) int {
 	}
 
 	end := start + int(length)
-	*a = Array[T]{raw: b[start:end:end], n: int32(elements), layout: layout(b[0])}
+	*a = Array[T]{raw: b[start:end:end], n: int32(elements), layout: optionalFields(b[0])}
 	return end
 }

@@ -39,8 +39,8 @@
 //  1. Create a file with the struct, its highest version, Decode, Append and walkFields. Some fields of array elements
 //     may exist only in some versions or messages. Each of those needs a bit of layout, because elements know nothing
 //     else about their message.
-//  2. Add the message to the constraint message, and to the switch in walkMessage. Add its elements to element,
-//     walkElements and the shapes.
+//  2. Add the message to the constraint message, and to the switch in readOrWriteMessage. Add its elements to element,
+//     readOrWriteElements and the shapes.
 //  3. Add its key to Inspection.selectBodyReader.
 //  4. Add golden frames to testdata and a fuzz test with its counter method. If kmsg has the message, add a line to
 //     TestAgainstKmsg.

@@ -6,9 +6,9 @@ type message interface {
 		AddRaftVoterResponse | TxnShareAcknowledgeRequest | TxnShareAcknowledgeResponse
 }
 
-// walkMessage is walkElements for messages.
-func walkMessage(w *walker, m any) {
-	switch m := m.(type) {
+// readOrWriteMessage is readOrWriteElements for messages.
+func readOrWriteMessage(w *walker, messagePtr any) {
+	switch m := messagePtr.(type) {
 	case *ShareFetchRequest:
 		m.walkFields(w)
 	case *ShareFetchResponse:
@@ -42,7 +42,7 @@ func decodeMessage[M message](m *M, body []byte, bodyOffset int, version, maxVer
 		return Opaque, nil
 	}
 	w := walker{fast: body, in: body, version: version, strict: true}
-	walkMessage(&w, m)
+	readOrWriteMessage(&w, m)
 	if !w.stopped && w.pos == len(body) {
 		return Exact, nil
 	}
@@ -61,7 +61,7 @@ func decodeWithDiagnostics[M message](
 	*m = *new(M)
 	w := walker{in: body, version: version, diag: &diagnostics{frameOffset: bodyOffset, tracer: tracer}}
 	w.openField(Field{Name: "fields", Type: Struct})
-	walkMessage(&w, m)
+	readOrWriteMessage(&w, m)
 	w.closeField()
 
 	if left := len(body) - w.pos; left > 0 {
@@ -79,6 +79,6 @@ func encodeMessage[M message](m *M, dst []byte, version, maxVersion int16) []byt
 		panic("codec: Append of a version that does not exist")
 	}
 	w := walker{appending: true, out: dst, version: version}
-	walkMessage(&w, m)
+	readOrWriteMessage(&w, m)
 	return w.out
 }

@@ -1,9 +1,9 @@
 package codec
 
-// shape describes the encoding of an array's elements, for each layout. It is learnt from a walk over one element. It
-// has two uses: to refuse counts that are too large for the remaining bytes, and to skip over elements that are not
-// needed yet.
-type shape [layoutCount]struct {
+// elementShape describes the encoding of an array's elements, for each layout. It is learnt from a walk over one
+// element. It has two uses: to refuse counts that are too large for the remaining bytes, and to skip over elements that
+// are not needed yet.
+type elementShape [layoutCount]struct {
 	least int // size of the smallest element, in bytes
 	steps []skipStep
 }
@@ -11,7 +11,7 @@ type shape [layoutCount]struct {
 // The shapes of all elements.
 var (
 	int32Shape, ackTopicShape, ackPartitionShape, ackBatchShape, forgottenTopicShape, ackResultTopicShape, ackResultShape,
-	fetchResultTopicShape, fetchResultShape, acquiredRecordShape, nodeEndpointShape, listenerShape shape
+	fetchResultTopicShape, fetchResultShape, acquiredRecordShape, nodeEndpointShape, listenerShape elementShape
 )
 
 // This cannot be done in the declarations, because walks refer to shapes, and shapes are made from walks. Inner
@@ -32,13 +32,13 @@ func init() {
 }
 
 // deriveShape encodes the smallest element, and observes how it is read.
-func deriveShape[T element](s *shape, smallest T) {
+func deriveShape[T element](s *elementShape, smallest T) {
 	for l := range s {
-		w := walker{appending: true, layout: layout(l)}
-		walkElements(&w, &smallest, 1)
+		w := walker{appending: true, layout: optionalFields(l)}
+		readOrWriteElements(&w, &smallest, 1)
 		var steps stepRecorder
-		r := walker{in: w.out, layout: layout(l), diag: &diagnostics{tracer: &steps}}
-		walkElements(&r, new(T), 1)
+		r := walker{in: w.out, layout: optionalFields(l), diag: &diagnostics{tracer: &steps}}
+		readOrWriteElements(&r, new(T), 1)
 		s[l].least = len(w.out)
 		s[l].steps = steps
 	}
@@ -47,8 +47,8 @@ func deriveShape[T element](s *shape, smallest T) {
 // skipStep is one part to skip over.
 type skipStep struct {
 	kind stepKind
-	size int    // for stepFixed
-	elem *shape // for stepArray
+	size int           // for stepFixed
+	elem *elementShape // for stepArray
 }
 
 type stepKind uint8
@@ -98,7 +98,7 @@ func (r *stepRecorder) Close(int) {}
 
 // trySkipElements skips n elements from offset pos of b, and returns where they end. It knows only the most common
 // encodings. For anything else it returns false, and a walk is needed.
-func (s *shape) trySkipElements(b []byte, pos, n int, l layout) (int, bool) {
+func (s *elementShape) trySkipElements(b []byte, pos, n int, l optionalFields) (int, bool) {
 	steps := s[l%layoutCount].steps
 	for ; n > 0; n-- {
 		for i := range steps {

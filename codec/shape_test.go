@@ -9,8 +9,8 @@ import (
 func TestShapes(t *testing.T) {
 	offsets := skipStep{kind: stepFixed, size: 16}
 	for name, c := range map[string]struct {
-		shape  *shape
-		layout layout
+		shape  *elementShape
+		layout optionalFields
 		least  int
 		steps  []skipStep
 	}{
@@ -86,7 +86,7 @@ func TestSkim(t *testing.T) {
 			false,
 		},
 	} {
-		var s shape
+		var s elementShape
 		s[0].steps = c.steps
 		end, ok := s.trySkipElements([]byte(c.bytes), 0, 1, 0)
 		if ok != c.ok || ok && end != len(c.bytes) {

@@ -71,7 +71,7 @@ func (r *AckResult) walkFields(w *walker) {
 	w.walkInt32("PartitionIndex", &r.PartitionIndex)
 	w.walkInt16("ErrorCode", &r.ErrorCode)
 	w.walkNullableString("ErrorMessage", &r.ErrorMessage)
-	if w.hasLayout(leaderTagged) {
+	if w.hasOptionalFields(leaderTagged) {
 		r.walkTagsWithLeader(w)
 		return
 	}
@@ -86,6 +86,6 @@ func (r *AckResult) walkTagsWithLeader(w *walker) {
 	w.walkTagsWithKnownField(&r.Tags, !r.CurrentLeader.isNoLeader(), func() {
 		at := w.pos
 		r.CurrentLeader.walkFields(w)
-		w.reportIfAtDefault("CurrentLeader", at, r.CurrentLeader.isNoLeader())
+		w.reportRedundantDefaultTag("CurrentLeader", at, r.CurrentLeader.isNoLeader())
 	})
 }

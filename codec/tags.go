@@ -129,8 +129,8 @@ func (w *walker) readTagCount() (int, bool) {
 
 // traceTagged reports a tagged field. For a known one, it reports only the number and the size, because the field
 // reports itself.
-func (w *walker) traceTagged(at int, tag uint32, data []byte, known bool) {
-	if known {
+func (w *walker) traceTagged(at int, tag uint32, data []byte, isKnownTag bool) {
+	if isKnownTag {
 		w.diag.traceValue(Field{Name: "_tags", At: at, Type: TagHeader, Value: int64(tag)}, w.pos-len(data))
 	} else {
 		w.diag.traceValue(Field{Name: "_tags", At: at, Type: TaggedField, Tag: int64(tag), Value: data}, w.pos)
@@ -147,7 +147,7 @@ func (w *walker) readTaggedField() (tag uint32, data []byte) {
 }
 
 // readFieldWithin calls field to read data, the bytes that were taken last. field cannot read beyond them.
-func (w *walker) readFieldWithin(data []byte, field func()) {
+func (w *walker) readFieldWithin(data []byte, readField func()) {
 	end := w.pos
 	in := w.in
 	fast := w.fast
@@ -158,7 +158,7 @@ func (w *walker) readFieldWithin(data []byte, field func()) {
 		w.fast = w.in
 	}
 
-	field()
+	readField()
 	if w.pos != end {
 		w.failAsAnomalous("_tags", w.pos, "tagged field of %d bytes, of which %d are left", len(data), end-w.pos)
 	}
@@ -169,25 +169,25 @@ func (w *walker) readFieldWithin(data []byte, field func()) {
 	}
 }
 
-// reportIfAtDefault records a known tagged field that has its default value. A writer would have left it out.
-func (w *walker) reportIfAtDefault(name string, at int, isDefault bool) {
+// reportRedundantDefaultTag records a known tagged field that has its default value. A writer would have left it out.
+func (w *walker) reportRedundantDefaultTag(name string, at int, isDefault bool) {
 	if isDefault && !w.appending && !w.stopped {
 		w.reportTolerated(name, at, "tagged field at its default")
 	}
 }
 
-func (w *walker) appendTags(t Tags, set bool, field func()) {
-	list := t.sortedUniqueFields(field != nil)
+func (w *walker) appendTags(t Tags, hasKnownField bool, writeKnownField func()) {
+	list := t.sortedUniqueFields(writeKnownField != nil)
 	n := 0
-	if set {
+	if hasKnownField {
 		n = 1
 	}
 
 	w.out = binary.AppendUvarint(w.out, uint64(len(list)+n))
-	if set {
+	if hasKnownField {
 		w.out = append(w.out, 0)
 		start := len(w.out)
-		field()
+		writeKnownField()
 		size := binary.AppendUvarint(nil, uint64(len(w.out)-start))
 		w.out = slices.Insert(w.out, start, size...)
 	}
@@ -204,10 +204,10 @@ type taggedField struct {
 
 // sortedUniqueFields returns the fields in ascending order, with only the last one for each number. If known is true,
 // it leaves out number 0.
-func (t Tags) sortedUniqueFields(known bool) []taggedField {
+func (t Tags) sortedUniqueFields(omitTagZero bool) []taggedField {
 	var list []taggedField
 	for tag, data := range t.All() {
-		if !(known && tag == 0) {
+		if !(omitTagZero && tag == 0) {
 			list = append(list, taggedField{tag: tag, data: data})
 		}
 	}

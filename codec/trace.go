@@ -31,7 +31,7 @@ type Field struct {
 	//   - Struct: nil
 	Value any
 
-	elem *shape // for a CompactArray
+	elem *elementShape // for a CompactArray
 }
 
 // Type is the type of a field in the protocol.

@@ -38,6 +38,6 @@ func (r *TxnShareAcknowledgeResponse) walkFields(w *walker) {
 	w.walkTagsWithKnownField(&r.Tags, r.NodeEndpoints.Len() > 0, func() {
 		at := w.pos
 		walkArray(w, "NodeEndpoints", &r.NodeEndpoints, &nodeEndpointShape)
-		w.reportIfAtDefault("NodeEndpoints", at, r.NodeEndpoints.Len() == 0)
+		w.reportRedundantDefaultTag("NodeEndpoints", at, r.NodeEndpoints.Len() == 0)
 	})
 }

@@ -21,25 +21,25 @@ type walker struct {
 	pos     int    // when reading: offset of the next byte
 	out     []byte // when appending: the output
 	version int16  // the message's version; 0 within an Array, whose elements depend only on their layout
-	layout  layout
+	layout  optionalFields
 
 	appending, strict, stopped bool
 
 	diag *diagnostics // for diagnostic walks: problems, names and the tracer; otherwise nil
 }
 
-// layout says which optional fields the elements of an array have. These fields exist only in some messages.
-type layout uint8
+// optionalFields says which optional fields the elements of an array have. These fields exist only in some messages.
+type optionalFields uint8
 
 const (
-	hasMaxBytes  layout = 1 << iota // AckPartition has PartitionMaxBytes (ShareFetch v0)
-	leaderTagged                    // AckResult has its CurrentLeader in tag 0 (TxnShareAcknowledge)
-	layoutCount                     // number of layouts
+	hasMaxBytes  optionalFields = 1 << iota // AckPartition has PartitionMaxBytes (ShareFetch v0)
+	leaderTagged                            // AckResult has its CurrentLeader in tag 0 (TxnShareAcknowledge)
+	layoutCount                             // number of layouts
 
 	builtLayout = hasMaxBytes // for arrays built with Append: has every field, in its normal place
 )
 
-func (w *walker) hasLayout(l layout) bool { return w.layout&l != 0 }
+func (w *walker) hasOptionalFields(l optionalFields) bool { return w.layout&l != 0 }
 
 // Limits of Kafka 4.4. Kafka 4.1 has only the last one, so input beyond the other two is Tolerated.
 const (

@@ -56,7 +56,7 @@ func AskedInto(r *Request, all []Decided, pieces []Piece) ([]Decided, error) {
 	for t := range r.Topics.All() {
 		for p := range t.Partitions.All() {
 			if p.Batches.Len() == 0 {
-				decided.withdrawPartition(t.TopicID, p.PartitionIndex)
+				decided.cancelEarlierEntries(t.TopicID, p.PartitionIndex)
 				continue
 			}
 
@@ -75,7 +75,7 @@ func AskedInto(r *Request, all []Decided, pieces []Piece) ([]Decided, error) {
 		}
 	}
 
-	return shrinkToFit(decided.effectiveEntries(), partitions, runs), nil
+	return shrinkToFit(decided.lastEntryPerPartition(), partitions, runs), nil
 }
 
 // shrinkToFit copies the partitions to smaller slices if much of the allocated memory is unused. This matters because a
@@ -117,8 +117,8 @@ func (e *partitionEntries) add(d Decided) {
 	e.partitions = append(e.partitions, d)
 }
 
-// withdrawPartition handles an entry without batches: it cancels earlier entries for the same partition.
-func (e *partitionEntries) withdrawPartition(topic codec.UUID, index int32) {
+// cancelEarlierEntries handles an entry without batches: it cancels earlier entries for the same partition.
+func (e *partitionEntries) cancelEarlierEntries(topic codec.UUID, index int32) {
 	i := len(e.partitions) - 1
 	if len(e.partitions) <= maxPartitionsToScan {
 		for i >= 0 && (e.partitions[i].Index != index || e.partitions[i].TopicID != topic) {
@@ -145,8 +145,8 @@ func (e *partitionEntries) withdrawPartition(topic codec.UUID, index int32) {
 	}
 }
 
-// effectiveEntries returns the last entry of each partition, unless it was withdrawn.
-func (e *partitionEntries) effectiveEntries() []Decided {
+// lastEntryPerPartition returns the last entry of each partition, unless it was withdrawn.
+func (e *partitionEntries) lastEntryPerPartition() []Decided {
 	all := keepLastEntryPerPartition(e.partitions)
 	if e.hasWithdrawn {
 		all = slices.DeleteFunc(all, func(d Decided) bool { return len(d.Pieces) == 0 && !d.Malformed })

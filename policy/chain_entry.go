@@ -70,8 +70,8 @@ func newChainEntry(m Member) (*chainEntry, error) {
 	}, nil
 }
 
-// readsRecordsNow is for a policy with Traits.Records, which may know that it needs no records at present.
-func (entry *chainEntry) readsRecordsNow() bool {
+// currentlyNeedsRecords is for a policy with Traits.Records, which may know that it needs no records at present.
+func (entry *chainEntry) currentlyNeedsRecords() bool {
 	p, knows := entry.policy.(chainhook.RecordReader)
 	return !knows || p.ReadsRecords()
 }

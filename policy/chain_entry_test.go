@@ -24,7 +24,8 @@ func TestPanicIsAnError(t *testing.T) {
 			Decide(context.Background(), request(t, false, accepting(0, 9)), nil)
 
 		err := fmt.Sprint(d.Trail[0].Err)
-		if !strings.Contains(err, "index out of range") || !strings.Contains(err, "policy.explode chain_entry_test.go:") {
+		if !strings.Contains(err, "index out of range") ||
+			!strings.Contains(err, "policy.explode chain_entry_test.go:") {
 			t.Errorf("waits=%v: got the error %v, want the panic and its function", waits, err)
 		}
 		if len(d.Trail) != 2 || d.Edited() {

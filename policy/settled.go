@@ -6,9 +6,9 @@ import "slices"
 // The client gets no error for it.
 func (p *Piece) AlreadySettled() bool { return p.Withheld && p.ErrorCode == 0 }
 
-// withholdSettledAcks withholds the acknowledgements of records that a policy has settled. The broker would refuse
-// their whole partition, so the other records in it would be processed again.
-func (d *Decision) withholdSettledAcks(held []Held) {
+// withholdAcksOfSettledRecords withholds the acknowledgements of records that a policy has settled. The broker would
+// refuse their whole partition, so the other records in it would be processed again.
+func (d *Decision) withholdAcksOfSettledRecords(held []Held) {
 	for i := range held {
 		h := &held[i]
 		if len(h.Settled) == 0 {

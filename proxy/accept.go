@@ -82,7 +82,7 @@ func (s *Server) refuseClient(client *admission.Client, route *topology.Route, e
 		message, peer = "client refused", client.Address.String()
 	}
 
-	if !isExpectedClose(err) && !s.suppressLog(peer, message+reason) {
+	if !isExpectedClose(err) && !s.throttleRepeatedLog(peer, message+reason) {
 		s.log.Warn().Err(err).Str("listener", route.Name).Stringer("client", client.Address).Msg(message)
 	}
 }

@@ -58,7 +58,7 @@ func (d *drainWatch) abortReason(c *conn) error {
 	if !known {
 		c.link.ProbeBroker()
 	}
-	if oldest := c.inFlight.oldestAwaited(); !known || oldest != wait.awaitedResponse {
+	if oldest := c.inFlight.oldestAwaitedResponse(); !known || oldest != wait.awaitedResponse {
 		wait = responseWait{awaitedResponse: oldest, since: d.lastPollAt, runTimeAtStart: d.runTime}
 		d.waits[c] = wait
 	}

@@ -221,7 +221,7 @@ type awaitedResponse struct {
 	maxWaitMs int32
 }
 
-func (q *inFlightQueue) oldestAwaited() awaitedResponse {
+func (q *inFlightQueue) oldestAwaitedResponse() awaitedResponse {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.done == q.next {
@@ -250,11 +250,12 @@ func (q *inFlightQueue) hasOnlyUnobservedFetches() bool {
 
 // closeIfIdle closes the queue if no response is outstanding. It reports whether the queue is closed now.
 func (q *inFlightQueue) closeIfIdle() bool {
-	return q.closeUnless(func(*exchange) bool { return true })
+	return q.closeUnlessAnyExchange(func(*exchange) bool { return true })
 }
 
-// closeUnless closes the queue unless it has an exchange that matters. It reports whether the queue is closed now.
-func (q *inFlightQueue) closeUnless(matters func(*exchange) bool) bool {
+// closeUnlessAnyExchange closes the queue unless it has an exchange that matters. It reports whether the queue is
+// closed now.
+func (q *inFlightQueue) closeUnlessAnyExchange(matters func(*exchange) bool) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for i := q.done; i != q.next; i++ {
@@ -321,9 +322,9 @@ func (q *inFlightQueue) growRing() {
 	q.ring = ring
 }
 
-// matchResponse returns the oldest exchange whose response has not been seen. Brokers respond in request order, so any
-// other correlation id is a protocol error.
-func (q *inFlightQueue) matchResponse(correlationID int32) (exchange, error) {
+// markOldestResponded returns the oldest exchange whose response has not been seen. Brokers respond in request order,
+// so any other correlation id is a protocol error.
+func (q *inFlightQueue) markOldestResponded(correlationID int32) (exchange, error) {
 	var x exchange
 	q.mu.Lock()
 	none := q.matched == q.next

@@ -32,7 +32,7 @@ func TestPendingOrder(t *testing.T) {
 					next++
 				}
 			case 1:
-				x, err := p.matchResponse(matched * 31)
+				x, err := p.markOldestResponded(matched * 31)
 				if matched == next {
 					if !errors.Is(err, errCorrelationMismatch) {
 						t.Fatal(err)
@@ -75,10 +75,10 @@ func TestPendingMismatch(t *testing.T) {
 	t.Parallel()
 	p := new(inFlightQueue).init(4, nil)
 	p.push(exchange{correlationID: 7}, true)
-	if _, err := p.matchResponse(8); !errors.Is(err, errCorrelationMismatch) {
+	if _, err := p.markOldestResponded(8); !errors.Is(err, errCorrelationMismatch) {
 		t.Error(err)
 	}
-	if x, err := p.matchResponse(7); err != nil || x.correlationID != 7 {
+	if x, err := p.markOldestResponded(7); err != nil || x.correlationID != 7 {
 		t.Errorf("matched %v with error %v, want correlation id 7", x, err)
 	}
 }
@@ -98,12 +98,12 @@ func TestPendingWaits(t *testing.T) {
 		}
 	})
 
-	if _, err := p.matchResponse(1); err != nil {
+	if _, err := p.markOldestResponded(1); err != nil {
 		t.Error(err)
 	}
 
 	p.removeOldest(1)
-	testkit.Eventually(t, "the second exchange", func() bool { _, err := p.matchResponse(2); return err == nil })
+	testkit.Eventually(t, "the second exchange", func() bool { _, err := p.markOldestResponded(2); return err == nil })
 	p.close()
 	wait.Wait()
 }
@@ -134,7 +134,7 @@ func TestPendingClaimsMemory(t *testing.T) {
 		} else if n := len(inside); n > 0 {
 			n = 1 + rnd.IntN(n)
 			for i := range n {
-				if _, err := p.matchResponse(id - int32(len(inside)) + int32(i)); err != nil {
+				if _, err := p.markOldestResponded(id - int32(len(inside)) + int32(i)); err != nil {
 					t.Fatal(err)
 				}
 				sum -= inside[i]
@@ -194,7 +194,7 @@ func TestPendingWaitsForMemory(t *testing.T) {
 	})
 
 	for id := range int32(2) {
-		if _, err := p.matchResponse(1 + id); err != nil {
+		if _, err := p.markOldestResponded(1 + id); err != nil {
 			t.Fatal(err)
 		}
 		p.removeOldest(1)
@@ -215,7 +215,7 @@ func TestPendingWaitsForMemory(t *testing.T) {
 	}
 
 	for id := range int32(2) { // exchanges that did not enter are not counted
-		if _, err := p.matchResponse(3 + id); err != nil {
+		if _, err := p.markOldestResponded(3 + id); err != nil {
 			t.Fatal(err)
 		}
 		p.removeOldest(1)

@@ -278,7 +278,7 @@ func (r *responseHandler) handleSASLResponse(x exchange, body []byte) {
 func (r *responseHandler) reportAuthFailure() {
 	s := r.conn.srv
 	s.metrics.saslRefused.WithLabelValues().Inc()
-	if !s.suppressLog("sasl", "refused") {
+	if !s.throttleRepeatedLog("sasl", "refused") {
 		s.log.Warn().Str("client", r.conn.info.Client).Str("upstream", r.conn.info.Upstream).
 			Msg("the broker has refused the SASL mechanism or the credentials of a client")
 	}

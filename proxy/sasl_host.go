@@ -22,7 +22,7 @@ func (r *responseHandler) warnOfHostBoundMechanism(mechanism string) {
 	s := r.conn.srv
 	warning := hostBoundMechanisms[mechanism]
 	mayFail := warning != "" && len(s.cfg.Endpoints) == 0 && !s.hostBoundAuthWorks.Load()
-	if !mayFail || s.suppressLog("sasl", mechanism) {
+	if !mayFail || s.throttleRepeatedLog("sasl", mechanism) {
 		return
 	}
 

@@ -67,9 +67,9 @@ func acksUnseenRecord(holder leases.Holder, req *policy.Request) bool {
 	return ok && req.Carrier != policy.TxnShareAcknowledge && !holder.MayHaveReceived(partitionID, offset)
 }
 
-// reportUnseenAcks counts and logs accepted acknowledgements of records that did not come through this proxy. No policy
-// can act on those records, and nothing else shows that.
-func (r *responseHandler) reportUnseenAcks(outcome *policy.Outcome) {
+// reportAcksOfUnseenRecords counts and logs accepted acknowledgements of records that did not come through this proxy.
+// No policy can act on those records, and nothing else shows that.
+func (r *responseHandler) reportAcksOfUnseenRecords(outcome *policy.Outcome) {
 	s := r.conn.srv
 	req := &outcome.Request
 	partitionID, _, _ := firstAcknowledgedOffset(req)
@@ -78,12 +78,13 @@ func (r *responseHandler) reportUnseenAcks(outcome *policy.Outcome) {
 	}
 
 	s.metrics.unseenAcks.Inc()
-	if outcome.Reply.Received.Sub(r.warnedUnseenAt) < time.Minute { // suppressLog would allocate for each request
+	// throttleRepeatedLog would allocate for each request
+	if outcome.Reply.Received.Sub(r.warnedUnseenAt) < time.Minute {
 		return
 	}
 
 	r.warnedUnseenAt = outcome.Reply.Received
-	if s.suppressLog(r.conn.info.Client, "unseen acknowledgements of "+truncateName(req.GroupID)) {
+	if s.throttleRepeatedLog(r.conn.info.Client, "unseen acknowledgements of "+truncateName(req.GroupID)) {
 		return
 	}
 
@@ -115,7 +116,7 @@ func (r *responseHandler) warnIfReordered(code int16) {
 	}
 
 	group := r.conn.memberKey(x.member).Group
-	if s.suppressLog(r.conn.info.Client, "overtaking in "+group) {
+	if s.throttleRepeatedLog(r.conn.info.Client, "overtaking in "+group) {
 		return
 	}
 

@@ -166,12 +166,12 @@ func (r *requestHandler) runPolicies(
 	return rewritten, err
 }
 
-// enqueueShareRequest is enqueueDecoded for a share request, which may open a share session.
+// enqueueShareRequest is enqueueDecodedRequest for a share request, which may open a share session.
 func (r *requestHandler) enqueueShareRequest(x *exchange) error {
 	if x.opensSession && x.member != nil {
 		x.opening = r.conn.srv.openings.beginOpening(r.conn, r.conn.memberKey(x.member))
 	}
-	err := r.enqueueDecoded(*x)
+	err := r.enqueueDecodedRequest(*x)
 	if err != nil {
 		x.settleLeasesWithoutResponse()
 	}

@@ -152,7 +152,7 @@ func (b *delayBudget) recordAcks(r *policy.Request) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 
-	b.refillUpTo(r)
+	b.refillForElapsedTime(r)
 	var accepted, acceptedAgain bool
 	var failures []recordID // that follow the last Accept of their partition
 	var failureCount int64
@@ -206,8 +206,8 @@ func (b *delayBudget) recordLastDeliveryFailure() {
 	b.streak.lost = b.streak.length > 0
 }
 
-// refillUpTo refills the budget for the time up to a request.
-func (b *delayBudget) refillUpTo(r *policy.Request) {
+// refillForElapsedTime refills the budget for the time up to a request.
+func (b *delayBudget) refillForElapsedTime(r *policy.Request) {
 	delivered := r.Received
 	for i := range r.Partitions {
 		for _, a := range r.Partitions[i].Acquired {
@@ -248,10 +248,12 @@ func (b *delayBudget) endFailureStreak(recovered bool) {
 	b.streak = failureStreak{records: b.streak.records[:0]}
 }
 
-func (b *delayBudget) hasLongStreak() bool { return b.streak.length >= max(longStreak, 2*b.badStreak) }
+func (b *delayBudget) hasLongFailureStreak() bool {
+	return b.streak.length >= max(longStreak, 2*b.badStreak)
+}
 
-// continuesStreak reports whether a request is about a record that has failed since the latest Accept.
-func (b *delayBudget) continuesStreak(r *policy.Request) bool {
+// continuesFailureStreak reports whether a request is about a record that has failed since the latest Accept.
+func (b *delayBudget) continuesFailureStreak(r *policy.Request) bool {
 	return b.streak.length >= longStreak || slices.ContainsFunc(b.streak.records, func(id recordID) bool {
 		return acknowledgesWholeLease(r, id.partition, &policy.Acquisition{First: id.offset, Last: id.offset})
 	})
@@ -268,7 +270,7 @@ type delayGrant struct {
 func (b *delayBudget) grantFromFullestAccount(
 	r *policy.Request,
 	neededDelay time.Duration,
-	other otherWork,
+	other otherHeldRecords,
 ) delayGrant {
 	size := smallBudget
 	if b.firstDeliveries < 2*sampleSize || b.failedDeliveries >= highFailureShare*(b.firstDeliveries+sampleSize) {
@@ -277,7 +279,7 @@ func (b *delayBudget) grantFromFullestAccount(
 
 	best := delayGrant{delay: size - b.spent[accountNoStreak], account: accountNoStreak}
 	aboutToShow := b.streak.length == 1 && !other.since.IsZero() // whether more than one record fails
-	if !b.continuesStreak(r) || aboutToShow {
+	if !b.continuesFailureStreak(r) || aboutToShow {
 		return best
 	}
 
@@ -291,14 +293,15 @@ func (b *delayBudget) grantFromFullestAccount(
 	return best
 }
 
-// otherWork describes the records that a member holds beside the records of a request, and has yet to acknowledge.
-type otherWork struct {
+// otherHeldRecords describes the records that a member holds beside the records of a request, and has yet to
+// acknowledge.
+type otherHeldRecords struct {
 	since     time.Time // when their oldest lock began; zero: there are none
 	sameBatch bool      // some came with the records of the request, and all of that are first deliveries
 }
 
 // grantDelay returns the delay that a request gets for a record with a delivery count.
-func (b *delayBudget) grantDelay(r *policy.Request, do *Do, deliveryCount int16, other otherWork) delayGrant {
+func (b *delayBudget) grantDelay(r *policy.Request, do *Do, deliveryCount int16, other otherHeldRecords) delayGrant {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 
@@ -311,7 +314,7 @@ func (b *delayBudget) grantDelay(r *policy.Request, do *Do, deliveryCount int16,
 	var g delayGrant
 	// a budget begins with a failure, so one record says nothing yet
 	onlyFails := !b.hasAccepted && b.streak.length != 1
-	if onlyFails || b.hasLongStreak() {
+	if onlyFails || b.hasLongFailureStreak() {
 		g = delayGrant{delay: maxDelay, account: accountCount}
 	} else {
 		g = b.grantFromFullestAccount(r, do.totalDelayUpTo(max(deliveryCount, policy.DefaultDeliveryLimit-1)), other)

@@ -41,22 +41,22 @@ const maxNotes = 16
 var errNoTopicName = errors.New("the name of the topic is not known")
 
 // actionResultLabel returns the result for records on which a rule acts.
-func (p *Policy) actionResultLabel(r *Rule, changes bool) string {
+func (p *Policy) actionResultLabel(r *Rule, changesAck bool) string {
 	switch {
 	case p.IsDry(r):
 		return resultDryRun
-	case changes:
+	case changesAck:
 		return resultChanged
 	}
 	return resultDelayed
 }
 
-// evaluation builds the verdict for one request.
-type evaluation struct {
+// verdictBuilder builds the verdict for one request.
+type verdictBuilder struct {
 	policy              *Policy
 	request             *policy.Request
 	deliveryLimit       func() policy.DeliveryLimit
-	maxDelayWithinLocks func() (time.Duration, otherWork)
+	maxDelayWithinLocks func() (time.Duration, otherHeldRecords)
 
 	verdict   policy.Verdict
 	notes     []string
@@ -65,8 +65,8 @@ type evaluation struct {
 	dryRuns   map[*preparedRule]int // the latest of each rule in the verdict
 }
 
-// span is delivered records of one partition with the same acknowledgement and delivery count.
-type span struct {
+// ackedRange is delivered records of one partition with the same acknowledgement and delivery count.
+type ackedRange struct {
 	*policy.Partition
 	policy.Range
 	deliveryCount int16
@@ -74,9 +74,9 @@ type span struct {
 
 // Decide implements policy.Policy. It looks only at records that the proxy has seen delivered to the member.
 func (p *Policy) Decide(ctx context.Context, r *policy.Request) (policy.Verdict, error) {
-	e := evaluation{policy: p, request: r, dryRuns: map[*preparedRule]int{}}
+	e := verdictBuilder{policy: p, request: r, dryRuns: map[*preparedRule]int{}}
 	e.deliveryLimit = sync.OnceValue(func() policy.DeliveryLimit { return p.options.Limit(ctx, string(r.GroupID)) })
-	e.maxDelayWithinLocks = sync.OnceValues(func() (time.Duration, otherWork) { return maxDelayWithinLocks(r) })
+	e.maxDelayWithinLocks = sync.OnceValues(func() (time.Duration, otherHeldRecords) { return maxDelayWithinLocks(r) })
 
 	set := p.set.Load()
 	for i := range r.Partitions {
@@ -92,7 +92,7 @@ func (p *Policy) Decide(ctx context.Context, r *policy.Request) (policy.Verdict,
 	return e.verdict, nil
 }
 
-func (e *evaluation) evaluatePartition(ctx context.Context, set *Set, p *policy.Partition) {
+func (b *verdictBuilder) evaluatePartition(ctx context.Context, set *Set, p *policy.Partition) {
 	forEachAckedDelivery(p, func(a *policy.Acquisition, ack int8) {
 		d := partitionDeliveries{
 			topicID:   p.TopicID,
@@ -103,20 +103,20 @@ func (e *evaluation) evaluatePartition(ctx context.Context, set *Set, p *policy.
 		}
 
 		d.types.add(uint8(ack))
-		if !set.mayMatch(e.request, &d) {
+		if !set.mayMatch(b.request, &d) {
 			return
 		}
 
 		var candidates []*preparedRule
 		for j := range set.ackRules {
-			if rule := &set.ackRules[j]; rule.mayMatch(e.request, &d) {
+			if rule := &set.ackRules[j]; rule.mayMatch(b.request, &d) {
 				candidates = append(candidates, rule)
 			}
 		}
 
 		for first := a.First; first <= a.Last; {
-			last := lastOffsetMatchingAlike(candidates, first, a.Last)
-			e.applyFirstMatchingRule(ctx, candidates, span{
+			last := lastOffsetWithSameRules(candidates, first, a.Last)
+			b.applyFirstMatchingRule(ctx, candidates, ackedRange{
 				Partition:     p,
 				Range:         policy.Range{First: first, Last: last, Type: ack},
 				deliveryCount: a.DeliveryCount,
@@ -126,8 +126,8 @@ func (e *evaluation) evaluatePartition(ctx context.Context, set *Set, p *policy.
 	})
 }
 
-// lastOffsetMatchingAlike returns up to which offset all rules say the same as about first.
-func lastOffsetMatchingAlike(rules []*preparedRule, first, last int64) int64 {
+// lastOffsetWithSameRules returns up to which offset all rules say the same as about first.
+func lastOffsetWithSameRules(rules []*preparedRule, first, last int64) int64 {
 	for _, rule := range rules {
 		switch from, to := rule.OffsetBounds(); {
 		case first < from:
@@ -144,12 +144,12 @@ func lastOffsetMatchingAlike(rules []*preparedRule, first, last int64) int64 {
 }
 
 // applyFirstMatchingRule applies the first rule that matches, and the dry runs before it.
-func (e *evaluation) applyFirstMatchingRule(ctx context.Context, candidates []*preparedRule, s span) {
+func (b *verdictBuilder) applyFirstMatchingRule(ctx context.Context, candidates []*preparedRule, s ackedRange) {
 	record := sync.OnceValues(func() (policy.Record, error) {
 		if err := ctx.Err(); err != nil {
 			return policy.Record{}, err
 		}
-		return e.request.Records.Record(s.TopicID, s.Index, s.First)
+		return b.request.Records.Record(s.TopicID, s.Index, s.First)
 	})
 
 	uncertain := false // an earlier rule may match
@@ -158,23 +158,23 @@ func (e *evaluation) applyFirstMatchingRule(ctx context.Context, candidates []*p
 		switch {
 		case err != nil && s.Type == policy.Reject && rule.turnsRejectIntoRelease():
 			// a Release costs a delivery, and a Reject is for good
-			e.countRecords(rule, s, resultUnknown)
-			e.addNote(fmt.Sprintf("%s also applies where the record or its topic is not known (%s/%d)",
+			b.countRecords(rule, s, resultUnknown)
+			b.addNote(fmt.Sprintf("%s also applies where the record or its topic is not known (%s/%d)",
 				rule.reason, s.Topic, s.Index))
-			e.policy.warnRateLimited(rule.Name, "the rule %s applies to records of %q that it cannot check: %v",
+			b.policy.warnRateLimited(rule.Name, "the rule %s applies to records of %q that it cannot check: %v",
 				rule.Name, s.Topic, err)
-			e.applyRule(rule, s)
+			b.applyRule(rule, s)
 		case err != nil:
-			e.recordSkippedRule(rule, s, resultUnknown)
-			e.policy.warnRateLimited(rule.Name, "the rule %s is skipped for records of %q: %v", rule.Name, s.Topic, err)
+			b.recordSkippedRule(rule, s, resultUnknown)
+			b.policy.warnRateLimited(rule.Name, "the rule %s is skipped for records of %q: %v", rule.Name, s.Topic, err)
 			uncertain = uncertain || !rule.DryRun
 			continue
 		case !matches:
 			continue
 		case uncertain && rule.Do.Change == "reject": // that cannot be undone
-			e.recordSkippedRule(rule, s, resultUnknown)
+			b.recordSkippedRule(rule, s, resultUnknown)
 		default:
-			e.applyRule(rule, s)
+			b.applyRule(rule, s)
 		}
 
 		if !rule.DryRun {
@@ -184,7 +184,7 @@ func (e *evaluation) applyFirstMatchingRule(ctx context.Context, candidates []*p
 }
 
 // matchesSpan checks what mayMatch has left open. An error says why that is not possible.
-func (r *preparedRule) matchesSpan(s span, read func() (policy.Record, error)) (bool, error) {
+func (r *preparedRule) matchesSpan(s ackedRange, read func() (policy.Record, error)) (bool, error) {
 	switch {
 	case !r.MatchesOffsets(s.First, s.Last):
 		return false, nil
@@ -197,43 +197,43 @@ func (r *preparedRule) matchesSpan(s span, read func() (policy.Record, error)) (
 	return err == nil && r.Match.matchesRecord(&record), err
 }
 
-func (e *evaluation) applyRule(rule *preparedRule, s span) {
+func (b *verdictBuilder) applyRule(rule *preparedRule, s ackedRange) {
 	newType := rule.Do.forwardedAckType(s.Type)
-	isLast := rule.Do.Delay > 0 && e.isLastDelivery(s.deliveryCount)
+	isLast := rule.Do.Delay > 0 && b.isLastDelivery(s.deliveryCount)
 	if isLast {
-		e.policy.budgets.getOrCreate(e.request).recordLastDeliveryFailure()
+		b.policy.budgets.getOrCreate(b.request).recordLastDeliveryFailure()
 	}
 
 	if s.Type == policy.Reject && newType == policy.Release {
-		if result := e.reasonAgainstRelease(s.deliveryCount); result != "" {
-			e.recordSkippedRule(rule, s, result)
+		if result := b.reasonAgainstRelease(s.deliveryCount); result != "" {
+			b.recordSkippedRule(rule, s, result)
 			return
 		}
 	}
-	if s.Type == policy.Release && newType == policy.Reject && mayBeLibraryRelease(e.request, s) {
-		e.recordSkippedRule(rule, s, resultGivenBack)
+	if s.Type == policy.Release && newType == policy.Reject && mayBeLibraryRelease(b.request, s) {
+		b.recordSkippedRule(rule, s, resultGivenBack)
 		return
 	}
 
 	var granted delayGrant
 	if rule.Do.Delay > 0 && !isLast {
-		granted = e.grantDelay(&rule.Do, s.deliveryCount)
+		granted = b.grantDelay(&rule.Do, s.deliveryCount)
 	}
 
 	delay := granted.delay
 	if newType == s.Type && delay == 0 {
-		e.countRecords(rule, s, resultNotDelayed)
+		b.countRecords(rule, s, resultNotDelayed)
 		return
 	}
 
-	result := e.policy.actionResultLabel(rule.Rule, newType != s.Type)
-	e.countRecords(rule, s, result)
+	result := b.policy.actionResultLabel(rule.Rule, newType != s.Type)
+	b.countRecords(rule, s, result)
 	switch result {
 	case resultDryRun:
-		e.addDryRun(rule, s, newType, delay)
+		b.addDryRun(rule, s, newType, delay)
 		return
 	case resultChanged:
-		e.verdict.Edits = append(e.verdict.Edits, policy.Edit{
+		b.verdict.Edits = append(b.verdict.Edits, policy.Edit{
 			TopicID:   s.TopicID,
 			Partition: s.Index,
 			First:     s.First,
@@ -244,54 +244,54 @@ func (e *evaluation) applyRule(rule *preparedRule, s span) {
 		})
 	}
 
-	if delay > 0 && !slices.Contains(e.verdict.Rules, rule.Name) {
-		e.verdict.Rules = append(e.verdict.Rules, rule.Name)
-		e.addNote(rule.reason + " delays the request")
+	if delay > 0 && !slices.Contains(b.verdict.Rules, rule.Name) {
+		b.verdict.Rules = append(b.verdict.Rules, rule.Name)
+		b.addNote(rule.reason + " delays the request")
 	}
-	if delay > e.verdict.DelayForward {
-		e.verdict.DelayForward = delay
-		e.granted = granted
-		e.delayedBy = rule.Name
+	if delay > b.verdict.DelayForward {
+		b.verdict.DelayForward = delay
+		b.granted = granted
+		b.delayedBy = rule.Name
 	}
 }
 
 // grantDelay returns the delay that the locks and the member's budget leave for a record.
-func (e *evaluation) grantDelay(do *Do, deliveryCount int16) delayGrant {
-	longest, other := e.maxDelayWithinLocks()
+func (b *verdictBuilder) grantDelay(do *Do, deliveryCount int16) delayGrant {
+	longest, other := b.maxDelayWithinLocks()
 	if longest == 0 {
 		return delayGrant{}
 	}
-	g := e.policy.budgets.getOrCreate(e.request).grantDelay(e.request, do, deliveryCount, other)
+	g := b.policy.budgets.getOrCreate(b.request).grantDelay(b.request, do, deliveryCount, other)
 	g.delay = min(g.delay, longest).Truncate(time.Millisecond)
 	return g
 }
 
 // isLastDelivery reports whether a record is known not to come again. Its delay would then gain nothing.
-func (e *evaluation) isLastDelivery(deliveryCount int16) bool {
-	return deliveryCount >= policy.MinDeliveryLimit && int(deliveryCount) == e.deliveryLimit().Count
+func (b *verdictBuilder) isLastDelivery(deliveryCount int16) bool {
+	return deliveryCount >= policy.MinDeliveryLimit && int(deliveryCount) == b.deliveryLimit().Count
 }
 
 // reasonAgainstRelease returns why a record with this delivery count may not come again after a Release, or "". The
 // broker would then archive it without a dead letter.
-func (e *evaluation) reasonAgainstRelease(deliveryCount int16) string {
+func (b *verdictBuilder) reasonAgainstRelease(deliveryCount int16) string {
 	switch {
 	case deliveryCount < policy.MinDeliveryLimit:
 		return ""
-	case e.policy.options.DeadLetters && e.deliveryLimit().Source == policy.LimitAssumed:
-		group := string(e.request.GroupID)
-		e.policy.warnRateLimited(group,
+	case b.policy.options.DeadLetters && b.deliveryLimit().Source == policy.LimitAssumed:
+		group := string(b.request.GroupID)
+		b.policy.warnRateLimited(group,
 			"group %q: rules release only first deliveries, because the delivery limit is not known "+
 				"(set it in audit.delivery_limits, or give the source of dlq DescribeConfigs on the group and the cluster)",
 			group)
 		return resultLimitAssumed
-	case int(deliveryCount) >= e.deliveryLimit().Count:
+	case int(deliveryCount) >= b.deliveryLimit().Count:
 		return resultLastDelivery
 	}
 
 	return ""
 }
 
-func (e *evaluation) addDryRun(rule *preparedRule, s span, newType int8, delay time.Duration) {
+func (b *verdictBuilder) addDryRun(rule *preparedRule, s ackedRange, newType int8, delay time.Duration) {
 	run := policy.DryRun{
 		TopicID:   s.TopicID,
 		Partition: s.Index,
@@ -309,34 +309,34 @@ func (e *evaluation) addDryRun(rule *preparedRule, s span, newType int8, delay t
 		run.Would = "delay"
 	}
 
-	if i, known := e.dryRuns[rule]; known {
-		continued := e.verdict.DryRuns[i]
+	if i, known := b.dryRuns[rule]; known {
+		continued := b.verdict.DryRuns[i]
 		continued.First = continued.Last + 1
 		continued.Last = run.Last
 		if continued == run {
-			e.verdict.DryRuns[i].Last = run.Last
+			b.verdict.DryRuns[i].Last = run.Last
 			return
 		}
 	}
 
-	if len(e.verdict.DryRuns) < maxDryRuns {
-		e.dryRuns[rule] = len(e.verdict.DryRuns)
-		e.verdict.DryRuns = append(e.verdict.DryRuns, run)
+	if len(b.verdict.DryRuns) < maxDryRuns {
+		b.dryRuns[rule] = len(b.verdict.DryRuns)
+		b.verdict.DryRuns = append(b.verdict.DryRuns, run)
 	}
 }
 
-func (e *evaluation) recordSkippedRule(rule *preparedRule, s span, result string) {
-	e.countRecords(rule, s, result)
+func (b *verdictBuilder) recordSkippedRule(rule *preparedRule, s ackedRange, result string) {
+	b.countRecords(rule, s, result)
 	// the audit event of each partition has all notes
-	e.addNote(fmt.Sprintf("%s %s (%s/%d)", rule.reason, skipReasons[result], s.Topic, s.Index))
+	b.addNote(fmt.Sprintf("%s %s (%s/%d)", rule.reason, skipReasons[result], s.Topic, s.Index))
 }
 
-func (e *evaluation) addNote(text string) {
-	if len(e.notes) < maxNotes && !slices.Contains(e.notes, text) {
-		e.notes = append(e.notes, text)
+func (b *verdictBuilder) addNote(text string) {
+	if len(b.notes) < maxNotes && !slices.Contains(b.notes, text) {
+		b.notes = append(b.notes, text)
 	}
 }
 
-func (e *evaluation) countRecords(rule *preparedRule, s span, result string) {
-	e.policy.recordsTotal.WithLabelValues(rule.Name, result).Add(float64(s.Last - s.First + 1))
+func (b *verdictBuilder) countRecords(rule *preparedRule, s ackedRange, result string) {
+	b.policy.recordsTotal.WithLabelValues(rule.Name, result).Add(float64(s.Last - s.First + 1))
 }

@@ -33,7 +33,7 @@ func (d *Do) totalDelayUpTo(deliveryCount int16) (total time.Duration) {
 
 // maxDelayWithinLocks returns how long after its arrival the locks let a request be forwarded, and what else its member
 // holds. A delay holds the whole connection.
-func maxDelayWithinLocks(r *policy.Request) (longest time.Duration, other otherWork) {
+func maxDelayWithinLocks(r *policy.Request) (longest time.Duration, other otherHeldRecords) {
 	if r.ClosesSession() || r.RenewAck || slices.ContainsFunc(r.Partitions, hasAccept) {
 		return 0, other
 	}
@@ -74,11 +74,11 @@ func maxDelayWithinLocks(r *policy.Request) (longest time.Duration, other otherW
 	return max(longest, 0), other
 }
 
-func (w *otherWork) addLease(lockBegan time.Time, sameBatch bool) {
-	if w.since.IsZero() || lockBegan.Before(w.since) {
-		w.since = lockBegan
+func (r *otherHeldRecords) addLease(lockBegan time.Time, sameBatch bool) {
+	if r.since.IsZero() || lockBegan.Before(r.since) {
+		r.since = lockBegan
 	}
-	w.sameBatch = w.sameBatch || sameBatch
+	r.sameBatch = r.sameBatch || sameBatch
 }
 
 // nearlyHalf leaves room for a timer that is late.

@@ -67,8 +67,8 @@ func absPathOrOriginal(path string) string {
 	return path
 }
 
-// saveLastGood copies a file whose rules are active.
-func (p *Policy) saveLastGood(file fileSnapshot) {
+// saveLastGoodRules copies a file whose rules are active.
+func (p *Policy) saveLastGoodRules(file fileSnapshot) {
 	if p.options.StateDir == "" {
 		return
 	}

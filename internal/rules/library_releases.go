@@ -13,7 +13,7 @@ import (
 // That can be in the same request or in an earlier one. kafkats opens its session with a fetch that does not wait, and
 // releases what that brings. Other Releases of libraries, for records that they cannot decode, look like the
 // application's, and are failures too.
-func mayBeLibraryRelease(r *policy.Request, s span) bool {
+func mayBeLibraryRelease(r *policy.Request, s ackedRange) bool {
 	if r.ClosesSession() {
 		return true
 	}

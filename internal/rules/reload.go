@@ -51,7 +51,7 @@ func (p *Policy) loadInitialSet(path string) (*Set, error) {
 	file := readSnapshot(path)
 	set, _, err := file.parseRules(nil)
 	if err == nil {
-		p.saveLastGood(file)
+		p.saveLastGoodRules(file)
 		return set, nil
 	}
 
@@ -96,7 +96,7 @@ func (p *Policy) Watch(announce func(*Set)) {
 	})
 }
 
-func (p *Policy) reloadRules(file, ended fileSnapshot, announce func(*Set)) {
+func (p *Policy) reloadRules(file, endedRulesFile fileSnapshot, onNewRules func(*Set)) {
 	log := &p.options.Log
 	dlq := &p.options.DLQ
 	if p.options.DryRun {
@@ -113,12 +113,12 @@ func (p *Policy) reloadRules(file, ended fileSnapshot, announce func(*Set)) {
 		for _, warning := range warnings {
 			log.Warn().Msg(warning.Error())
 		}
-		announce(set)
-		p.endedFile = ended
+		onNewRules(set)
+		p.endedFile = endedRulesFile
 		p.activateSet(set)
-		p.saveLastGood(file)
-	case ended != p.endedFile:
-		p.endedFile = ended
+		p.saveLastGoodRules(file)
+	case endedRulesFile != p.endedFile:
+		p.endedFile = endedRulesFile
 		p.activateSet(set)
 	case wasBroken:
 		log.Info().Msg("the file of rules can be used again, and contains the active rules")

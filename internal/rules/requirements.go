@@ -15,9 +15,9 @@ type Key struct {
 }
 
 // Keys returns all keys that a rule can have.
-func Keys() []Key { return collectKeys(reflect.TypeFor[Rule](), "") }
+func Keys() []Key { return collectYAMLKeys(reflect.TypeFor[Rule](), "") }
 
-func collectKeys(section reflect.Type, prefix string) []Key {
+func collectYAMLKeys(section reflect.Type, prefix string) []Key {
 	var keys, nested []Key
 	for _, field := range reflect.VisibleFields(section) {
 		name := field.Tag.Get("yaml")
@@ -31,7 +31,7 @@ func collectKeys(section reflect.Type, prefix string) []Key {
 			value = value.Elem()
 		}
 		if value.Kind() == reflect.Struct {
-			nested = append(nested, collectKeys(value, prefix+name+".")...)
+			nested = append(nested, collectYAMLKeys(value, prefix+name+".")...)
 		}
 	}
 

@@ -11,10 +11,10 @@ import (
 // a pause of the proxy itself is no hang of the plugin.
 const hangChecks = 5
 
-// endIfDecisionsHang ends the session if the plugin has missed several decisions, and responds to none within timeout,
+// runHangWatchdog ends the session if the plugin has missed several decisions, and responds to none within timeout,
 // not even late. Health checks do not show that: another thread serves them. One missed decision is no evidence, since
 // a plugin may drop it.
-func (s *session) endIfDecisionsHang(timeout time.Duration) {
+func (s *session) runHangWatchdog(timeout time.Duration) {
 	t := time.NewTicker(timeout / hangChecks)
 	defer t.Stop()
 
@@ -71,9 +71,9 @@ func (d *decisionStream) wrapIfBehindOtherGroup(pending *pendingDecision, err er
 	return err
 }
 
-// warnIfOutcomesStall warns while a plugin takes no outcomes. A restart would lose those that it has, and it may only
-// be slow.
-func (s *session) warnIfOutcomesStall(p *Plugin) {
+// watchForStalledOutcomes warns while a plugin takes no outcomes. A restart would lose those that it has, and it may
+// only be slow.
+func (s *session) watchForStalledOutcomes(p *Plugin) {
 	interval := 3 * p.spec.healthInterval
 	t := time.NewTicker(interval)
 	defer t.Stop()

@@ -80,8 +80,8 @@ func (q *outcomeQueue) releaseOutcome(o *policy.Outcome) {
 	o.Release()
 }
 
-// isCrowded reports whether an eighth of the queue is in use.
-func (q *outcomeQueue) isCrowded() bool {
+// isOneEighthFull reports whether an eighth of the queue is in use.
+func (q *outcomeQueue) isOneEighthFull() bool {
 	return len(q.queue) > maxOutcomes/8 || q.bytes.Load() > maxOutcomeBytes/8
 }
 
@@ -198,7 +198,7 @@ func (s *outcomeStream) addToBatch(o *policy.Outcome) error {
 // awaitTopicNames waits until the names of an outcome's topics are known, at most until topicNameTimeout after the
 // response. Outcomes keep their order, so later ones wait, too. The wait ends early rather than let the queue overflow.
 func (s *outcomeStream) awaitTopicNames(o *policy.Outcome) error {
-	for s.isMissingTopicName(o) && time.Since(o.Reply.Received) < topicNameTimeout && !s.isCrowded() {
+	for s.isMissingTopicName(o) && time.Since(o.Reply.Received) < topicNameTimeout && !s.isOneEighthFull() {
 		if err := s.sendBatch(); err != nil {
 			return err
 		}

@@ -117,7 +117,7 @@ func (p *process) Start(context.Context) error {
 // readOutputUntilExit reads all output and waits for the process.
 func (p *process) readOutputUntilExit(stdout, stderr *os.File) {
 	var readers sync.WaitGroup
-	readers.Go(func() { p.readStdout(stdout) })
+	readers.Go(func() { p.readHandshakeThenLogStdout(stdout) })
 	readers.Go(func() { io.Copy(p.output, stderr) })
 
 	err := p.cmd.Wait()
@@ -143,8 +143,8 @@ func (p *process) readOutputUntilExit(stdout, stderr *os.File) {
 	close(p.done)
 }
 
-// readStdout checks the handshake and passes it on. The rest is treated like standard error.
-func (p *process) readStdout(stdout io.Reader) {
+// readHandshakeThenLogStdout checks the handshake and passes it on. The rest is treated like standard error.
+func (p *process) readHandshakeThenLogStdout(stdout io.Reader) {
 	r := bufio.NewReaderSize(stdout, maxHandshake)
 	line, err := r.ReadSlice('\n')
 	switch {

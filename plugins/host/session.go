@@ -72,7 +72,7 @@ func (p *Plugin) launchSession(ctx context.Context) (*session, error) {
 		defer file.Close()
 	}
 
-	s, err := p.newSession()
+	s, err := p.newUnstartedSession()
 	if err != nil {
 		return nil, err
 	}
@@ -99,7 +99,7 @@ func (p *Plugin) launchSession(ctx context.Context) (*session, error) {
 	return s, nil
 }
 
-func (p *Plugin) newSession() (*session, error) {
+func (p *Plugin) newUnstartedSession() (*session, error) {
 	tls, public, err := newClientCertificate()
 	if err != nil {
 		return nil, err
@@ -258,7 +258,7 @@ func (s *session) openStreams(p *Plugin) {
 		}
 		s.decisions = newDecisionStream(s, stream, &p.counts)
 		s.workers.Go(s.decisions.runSendLoop)
-		s.workers.Go(func() { s.endIfDecisionsHang(p.spec.healthInterval) })
+		s.workers.Go(func() { s.runHangWatchdog(p.spec.healthInterval) })
 		s.workers.Go(func() { s.endWithCause(s.decisions.runReceiveLoop(p.warnOfUnknownResponse)) })
 	}
 
@@ -279,7 +279,7 @@ func (s *session) openStreams(p *Plugin) {
 			batch:        &policyv1.ObserveRequest{},
 		}
 
-		s.workers.Go(func() { s.warnIfOutcomesStall(p) })
+		s.workers.Go(func() { s.watchForStalledOutcomes(p) })
 		sent := make(chan struct{})
 		s.workers.Go(func() { defer close(sent); s.outcomeStream.runSendLoop() })
 		s.workers.Go(func() {

@@ -8,7 +8,7 @@ import (
 )
 
 // earlierRunsNeedingDigest returns the lines of earlier runs that need a digest from this one, a Run for each digest.
-func (s *storage) earlierRunsNeedingDigest(outputs []*output) []journal.Run {
+func (s *journalStorage) earlierRunsNeedingDigest(outputs []*sinkOutput) []journal.Run {
 	runs := []journal.Run{s.previous}
 	offered := &s.offered
 	next := offered.First
@@ -54,7 +54,7 @@ func (s *storage) earlierRunsNeedingDigest(outputs []*output) []journal.Run {
 // findRunWithUnknownEnd returns the previous run if it has no stop, and the journal cannot vouch for all that it did.
 // That takes a journal from the same mount: after a power cut, or after a disk has turned read-only, it looks as after
 // an earlier kill.
-func (s *storage) findRunWithUnknownEnd(outputs []*output) string {
+func (s *journalStorage) findRunWithUnknownEnd(outputs []*sinkOutput) string {
 	latest := &s.previous
 	if s.offered.Stream != "" && s.offered.Stream != latest.Stream {
 		latest = &s.offered

@@ -58,7 +58,7 @@ func TestRestartRecognisesBothFormats(t *testing.T) {
 	t.Parallel()
 	line := []byte(`{"v":1,"type":"share.ack","stream":{"id":"a/1","seq":7}}` + "\n")
 	for _, tail := range [][]byte{line, envelope.Append(nil, line)} {
-		o := output{lastSeqByStream: map[string]uint64{}}
+		o := sinkOutput{lastSeqByStream: map[string]uint64{}}
 		o.parseAndTrackLastLine(tail)
 		if got := o.lastSeqByStream["a/1"]; got != 7 {
 			t.Errorf("the last event is %d, want 7 after %s", got, tail)

@@ -15,7 +15,7 @@ const tailSize = 2 * line.MaxLine
 
 // parseAndTrackLastLine parses the last complete line of a text, and records its sequence number. It returns nil if
 // that line is no audit event.
-func (o *output) parseAndTrackLastLine(text []byte) *Event {
+func (o *sinkOutput) parseAndTrackLastLine(text []byte) *Event {
 	whole := text[:max(bytes.LastIndexByte(text, '\n'), 0)]
 	last := whole[bytes.LastIndexByte(whole, '\n')+1:]
 	e, err := ParseLine(envelope.Original(last)) // the previous run may have had either format
@@ -28,7 +28,7 @@ func (o *output) parseAndTrackLastLine(text []byte) *Event {
 
 // resumeFileAfterPreviousRun finds out how the previous run has ended its log. Lines in the backlog belong to that log:
 // the file gets them before the start event. The head says which run was the one before.
-func (o *output) resumeFileAfterPreviousRun(s *storage) {
+func (o *sinkOutput) resumeFileAfterPreviousRun(s *journalStorage) {
 	predecessor := &s.previous
 	tail := o.file.Tail()
 	last := o.parseAndTrackLastLine(tail)
@@ -71,7 +71,7 @@ func (o *output) resumeFileAfterPreviousRun(s *storage) {
 // previousRunWroteAfter reports whether the run before has written lines that should follow the last one of a file.
 // Then the file is an older copy, or that run has written elsewhere, as below the mount point of a volume that was
 // missing.
-func (s *storage) previousRunWroteAfter(last *Event) bool {
+func (s *journalStorage) previousRunWroteAfter(last *Event) bool {
 	run := &s.previous
 	switch {
 	case run.Stored.IsZero():

@@ -76,7 +76,8 @@ func (s *Sink) checkFields() error {
 	case s.Type == "":
 		return settings.InvalidValuef("write {type: stdout} or {type: file, path: …}", "the sink has no type")
 	case s.Type == File && s.Path == "":
-		return settings.InvalidValuef("write {type: file, path: /var/log/ackproxy/audit.jsonl}", "the file sink has no path")
+		return settings.InvalidValuef("write {type: file, path: /var/log/ackproxy/audit.jsonl}",
+			"the file sink has no path")
 	case s.Type == Stdout && s.Path != "":
 		return settings.InvalidValuef("write {type: stdout}, or {type: file, path: …}", "stdout has no path")
 	case s.Type != File && s.Rotate != nil:

@@ -16,8 +16,8 @@ import (
 	"github.com/ackproxy/ackproxy/policy/audit/internal/tally"
 )
 
-// storage is the journal's directory, with what the previous run has left there. It does not change after New.
-type storage struct {
+// journalStorage is the journal's directory, with what the previous run has left there. It does not change after New.
+type journalStorage struct {
 	dir       *journal.Dir  // nil: nothing is kept on disk
 	head      *journal.Head // may be nil
 	previous  journal.Run   // the run that head contained at startup
@@ -34,9 +34,9 @@ type storage struct {
 
 // openStorage opens what the configuration needs. Unless intents are required, the log goes on without a journal that
 // cannot be opened.
-func openStorage(cfg Config, r *errorReporter) (*storage, error) {
+func openStorage(cfg Config, r *errorReporter) (*journalStorage, error) {
 	mode := cfg.Journal.Intents
-	s := &storage{
+	s := &journalStorage{
 		intentsRequired: mode == IntentsRequired,
 		leftovers:       new(journal.Leftovers),
 		report:          withJournalErrorPrefix(r.reportThrottled),
@@ -72,7 +72,11 @@ func openStorage(cfg Config, r *errorReporter) (*storage, error) {
 	}
 
 	s.report(fmt.Errorf("%w; the audit log continues without a journal, so a crash loses its last events", err))
-	return &storage{journalUnavailable: mode != IntentsOff, leftovers: new(journal.Leftovers), report: s.report}, nil
+	return &journalStorage{
+		journalUnavailable: mode != IntentsOff,
+		leftovers:          new(journal.Leftovers),
+		report:             s.report,
+	}, nil
 }
 
 // newJournalOwner describes the sinks, so that the next start with them finds their journal.
@@ -98,7 +102,7 @@ func withJournalErrorPrefix(report func(error)) func(error) {
 	return func(err error) { report(fmt.Errorf("audit journal: %w", err)) }
 }
 
-func (s *storage) openDirAndReadLeftovers(dir *journal.Dir, cfg Config) (err error) {
+func (s *journalStorage) openDirAndReadLeftovers(dir *journal.Dir, cfg Config) (err error) {
 	off := cfg.Journal.Intents == IntentsOff
 	if off && !slices.ContainsFunc(cfg.Sinks, func(s Sink) bool { return s.Type == Kafka }) {
 		dir.OpenUnfinished() // otherwise it is created when a sink falls behind
@@ -125,7 +129,12 @@ func (s *storage) openDirAndReadLeftovers(dir *journal.Dir, cfg Config) (err err
 }
 
 // openJournal returns the journal, with the records that the previous run has left.
-func (s *storage) openJournal(cfg Config, stream string, outputs []*output, now time.Time) (*journal.Journal, error) {
+func (s *journalStorage) openJournal(
+	cfg Config,
+	stream string,
+	outputs []*sinkOutput,
+	now time.Time,
+) (*journal.Journal, error) {
 	j, err := journal.New(journal.Config{
 		Dir:         s.dir,
 		Stream:      stream,
@@ -146,7 +155,7 @@ func (s *storage) openJournal(cfg Config, stream string, outputs []*output, now 
 }
 
 // collectRecoveredRecords returns the records whose lines the previous run has not brought to every sink.
-func collectRecoveredRecords(l *journal.Leftovers, outputs []*output, now time.Time) (records [][]byte) {
+func collectRecoveredRecords(l *journal.Leftovers, outputs []*sinkOutput, now time.Time) (records [][]byte) {
 	written := uint64(math.MaxUint64) // the sinks may have more than the journal has recorded
 	for _, o := range outputs {
 		written = min(written, o.lastSeqByStream[l.Stream])

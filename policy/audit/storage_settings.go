@@ -42,7 +42,8 @@ type Digest struct {
 func (d Digest) Check() error {
 	if _, err := d.loadSigningKey(); err != nil {
 		return settings.PrefixErrorKey("key_file",
-			settings.InvalidValuef("create a key with openssl genpkey -algorithm ed25519, or remove the setting", "%v", err))
+			settings.InvalidValuef("create a key with openssl genpkey -algorithm ed25519, or remove the setting", "%v",
+				err))
 	}
 	return nil
 }

@@ -11,9 +11,9 @@ import (
 	"github.com/ackproxy/ackproxy/policy"
 )
 
-// matchRequest reports whether a rule applies to a request. It records the reason of a miss, and ignores the records
-// that the request acknowledges.
-func (rule *armedRule) matchRequest(r *policy.Request) bool {
+// matchRequestOrRecordMiss reports whether a rule applies to a request. It records the reason of a miss, and ignores
+// the records that the request acknowledges.
+func (rule *armedRule) matchRequestOrRecordMiss(r *policy.Request) bool {
 	m := &rule.Match
 	if api, ok := apiByCarrier[r.Carrier]; !ok || !slices.Contains(m.apisOrDefault(), api) ||
 		rule.recordMissIf(missOtherClient, !m.toSelector().MatchesMember(r)) {
@@ -112,8 +112,8 @@ func (rule *armedRule) jitteredDelay(matchKey string) time.Duration {
 	return rule.Do.Delay + time.Duration(rule.seededRandom("jitter "+matchKey)*float64(rule.Do.Jitter))
 }
 
-// matchCountKey identifies a match by its number. It is for matches that have no better identification.
-func (rule *armedRule) matchCountKey() string { return strconv.Itoa(rule.matched) }
+// keyFromMatchNumber identifies a match by its number. It is for matches that have no better identification.
+func (rule *armedRule) keyFromMatchNumber() string { return strconv.Itoa(rule.matched) }
 
 // stablePartitionKey identifies the acknowledgements for a partition. It does not use topic ids and member ids, because
 // those differ in each run.

@@ -80,7 +80,7 @@ func (b *interceptionBuilder) failMatchingPartitions(rule *armedRule) {
 			rule.recordMissIf(missEarlierRule, b.errors[i].Code != 0) {
 			continue
 		}
-		if rule.decideInjection(rule.matchCountKey(), b.sinceArmed, &b.policy.limits) {
+		if rule.decideInjection(rule.keyFromMatchNumber(), b.sinceArmed, &b.policy.limits) {
 			b.setTargetError(rule, i)
 			b.recordFault(rule, "fetch_error")
 		}

@@ -119,10 +119,10 @@ func (b *interceptionBuilder) failMatchingTargets(rule *armedRule) {
 			rule.recordMissIf(missProtected, b.isTargetProtected(t)) {
 			continue
 		}
-		if rule.decideInjection(rule.matchCountKey(), b.sinceArmed, &b.policy.limits) {
+		if rule.decideInjection(rule.keyFromMatchNumber(), b.sinceArmed, &b.policy.limits) {
 			b.setTargetError(rule, i)
 			b.recordFault(rule, "error")
-			b.injectDelay(rule, rule.matchCountKey())
+			b.injectDelay(rule, rule.keyFromMatchNumber())
 		}
 	}
 }
@@ -136,11 +136,11 @@ func (b *interceptionBuilder) applyRuleToWholeRequest(rule *armedRule) {
 		rule.recordMissIf(missEarlierRule, b.requestFailed) ||
 		rule.recordMissIf(missProtected, slices.ContainsFunc(b.targets, b.isTargetProtected)) ||
 		rule.recordMissIf(missHoldsOtherRecords, len(faults) > 0 && !b.mayRedeliverHeldRecords(rule))
-	if missed || !rule.decideInjection(rule.matchCountKey(), b.sinceArmed, &b.policy.limits) {
+	if missed || !rule.decideInjection(rule.keyFromMatchNumber(), b.sinceArmed, &b.policy.limits) {
 		return
 	}
 
-	b.injectConnectionFault(rule, rule.matchCountKey())
+	b.injectConnectionFault(rule, rule.keyFromMatchNumber())
 	if fails {
 		for i := range b.targets {
 			b.setTargetError(rule, i)
@@ -148,11 +148,11 @@ func (b *interceptionBuilder) applyRuleToWholeRequest(rule *armedRule) {
 	}
 }
 
-func (b *interceptionBuilder) setTargetError(rule *armedRule, i int) {
+func (b *interceptionBuilder) setTargetError(rule *armedRule, targetIndex int) {
 	if b.errors == nil {
 		b.errors = map[int]policy.TargetError{}
 	}
-	b.errors[i] = policy.TargetError{
+	b.errors[targetIndex] = policy.TargetError{
 		Code:     cmp.Or(rule.Do.Error, rule.Do.TopLevelError, rule.Do.FetchError).code,
 		Message:  rule.clientErrorMessage(),
 		Withhold: rule.Phase == OnRequest,

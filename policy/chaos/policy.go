@@ -101,7 +101,7 @@ func (p *Policy) Decide(_ context.Context, r *policy.Request) (policy.Verdict, e
 	builder := faultBuilder{policy: p, request: r, sinceArmed: p.now().Sub(p.armedAt)}
 	for i := range p.rules {
 		rule := &p.rules[i]
-		if rule.hasFetchError() || !rule.matchRequest(r) ||
+		if rule.hasFetchError() || !rule.matchRequestOrRecordMiss(r) ||
 			rule.recordMissIf(missProtected, builder.isClientProtected()) {
 			continue
 		}

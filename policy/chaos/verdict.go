@@ -23,7 +23,8 @@ type faultBuilder struct {
 func (b *faultBuilder) isClientProtected() bool {
 	return b.isGroupProtected(string(b.request.GroupID)) || slices.ContainsFunc(b.policy.protect, func(p Protect) bool {
 		// as brokers call it
-		return p.Principals != nil && pattern.MatchesAny(p.Principals, cmp.Or(b.request.Principal.Name, "User:ANONYMOUS"))
+		return p.Principals != nil &&
+			pattern.MatchesAny(p.Principals, cmp.Or(b.request.Principal.Name, "User:ANONYMOUS"))
 	})
 }
 
@@ -104,7 +105,7 @@ func allDeliveryCountsMatch(m *Match, p *policy.Partition) bool {
 // applyRuleToShareRequest applies a rule that affects the whole request.
 func (b *faultBuilder) applyRuleToShareRequest(rule *armedRule) {
 	r, matches := b.request, !rule.Match.hasRecordConditions()
-	matchKey := string(r.GroupID) + "\x00" + r.Carrier.String() + "\x00" + rule.matchCountKey()
+	matchKey := string(r.GroupID) + "\x00" + r.Carrier.String() + "\x00" + rule.keyFromMatchNumber()
 	for i := range r.Partitions {
 		p := &r.Partitions[i]
 		if rule.recordMissIf(missProtected, b.isTopicProtected(p.Topic)) {

@@ -103,8 +103,8 @@ func (r *recentLetters) endOffsetSlot(at policy.PartitionID) *atomic.Int64 {
 	return &r.endOffsets[(binary.LittleEndian.Uint32(at.Topic[:])+uint32(at.Index))%uint32(len(r.endOffsets))]
 }
 
-// mayMatchAccept reports whether the Accept of a delivery can concern a dead letter, now or later.
-func (r *recentLetters) mayMatchAccept(at policy.PartitionID, a *policy.Acquisition) bool {
+// mayAcceptCancelDeadLetter reports whether the Accept of a delivery can concern a dead letter, now or later.
+func (r *recentLetters) mayAcceptCancelDeadLetter(at policy.PartitionID, a *policy.Acquisition) bool {
 	return a.DeliveryCount > 1 || a.First < r.endOffsetSlot(at).Load()
 }
 
@@ -211,7 +211,7 @@ func (r *recentLetters) hasAttemptInRange(partition sharePartition, first, last 
 }
 
 // rememberDeadLetter records the dead letter of an item. Even one that failed may have reached its topic.
-func (p *Policy) rememberDeadLetter(partition sharePartition, it *item, writtenAt time.Time) {
+func (p *Policy) rememberDeadLetter(partition sharePartition, it *deadLetterItem, writtenAt time.Time) {
 	if it.isDurable() {
 		p.written.setItemRange(partition, it, writtenLetter{exists: true})
 	}
@@ -238,7 +238,9 @@ func (p *Policy) cancelDeadLettersOnAccept(
 ) {
 	partitionID := policy.PartitionID{Topic: decided.TopicID, Index: decided.Index}
 	isLate := func(a policy.Acquisition) bool { return !a.LockUntil.IsZero() && !req.Received.Before(a.LockUntil) }
-	matters := func(a policy.Acquisition) bool { return p.recent.mayMatchAccept(partitionID, &a) || isLate(a) }
+	matters := func(a policy.Acquisition) bool {
+		return p.recent.mayAcceptCancelDeadLetter(partitionID, &a) || isLate(a)
+	}
 	for i := range req.Held {
 		h := &req.Held[i]
 		if h.TopicID != decided.TopicID || h.Partition != decided.Index || !slices.ContainsFunc(h.Acquired, matters) {

@@ -12,7 +12,7 @@ import (
 // records a batch has, so the memory must not grow with that number. All chunks share the deadlines.
 func (w *writeJob) writeAllInChunks(produceCtx context.Context) {
 	partitions := w.partitions
-	waiting := make([][]*item, len(partitions))
+	waiting := make([][]*deadLetterItem, len(partitions))
 	for i := range partitions {
 		waiting[i] = partitions[i].items
 		partitions[i].items = nil
@@ -54,7 +54,7 @@ func (w *writeJob) writeAllInChunks(produceCtx context.Context) {
 }
 
 // takeOffsetItems takes up to n items from the start of some ranges. A pending range gives one for each offset.
-func takeOffsetItems(ranges []*item, n int) (taken, rest []*item) {
+func takeOffsetItems(ranges []*deadLetterItem, n int) (taken, rest []*deadLetterItem) {
 	for len(ranges) > 0 && len(taken) < n {
 		it := ranges[0]
 		if it.extraOffsets == 0 || it.state != statePending {
@@ -70,11 +70,11 @@ func takeOffsetItems(ranges []*item, n int) (taken, rest []*item) {
 	return taken, ranges
 }
 
-func (it *item) lastOffset() int64 { return it.offset + it.extraOffsets }
+func (it *deadLetterItem) lastOffset() int64 { return it.offset + it.extraOffsets }
 
 // subrange returns an item for some offsets of a range whose writing has not started.
-func (it *item) subrange(first, last int64) *item {
-	return &item{
+func (it *deadLetterItem) subrange(first, last int64) *deadLetterItem {
+	return &deadLetterItem{
 		offset:        first,
 		extraOffsets:  last - first,
 		ackType:       it.ackType,
@@ -86,7 +86,7 @@ func (it *item) subrange(first, last int64) *item {
 }
 
 // appendOrMerge appends an item, or extends the last one if the verdict says the same about both.
-func (p *partitionItems) appendOrMerge(it *item) {
+func (p *partitionItems) appendOrMerge(it *deadLetterItem) {
 	if n := len(p.items); n > 0 && it.canMergeInto(p.items[n-1]) {
 		p.items[n-1].extraOffsets += it.extraOffsets + 1
 		return
@@ -94,7 +94,7 @@ func (p *partitionItems) appendOrMerge(it *item) {
 	p.items = append(p.items, it)
 }
 
-func (it *item) canMergeInto(prev *item) bool {
+func (it *deadLetterItem) canMergeInto(prev *deadLetterItem) bool {
 	sameAck := it.ackType == prev.ackType && it.renewing == prev.renewing
 	sameDelivery := sameAck && it.deliveryCount == prev.deliveryCount && it.acquiredAt.Equal(prev.acquiredAt)
 	sameResult := it.state == prev.state && it.topic == prev.topic && it.noPayloadReason == prev.noPayloadReason

@@ -16,7 +16,7 @@ import (
 // partitionItems is what a request wants to dead-letter from one partition.
 type partitionItems struct {
 	partition         *policy.Partition
-	items             []*item
+	items             []*deadLetterItem
 	notHeld           []policy.Range // rejected offsets without a known delivery
 	tooManyOffsets    bool           // more offsets than a broker delivers; nothing in this partition is dead-lettered
 	exceedsMaxLetters bool           // with this partition, the request needs more than max_letters
@@ -93,15 +93,15 @@ type deliveryRange struct {
 
 // rangesToDeadLetter returns what to dead-letter in a partition. The ranges may have any length, and are not expanded.
 func (c *Config) rangesToDeadLetter(p *policy.Partition, group groups.Settings) []deliveryRange {
-	return slices.DeleteFunc(c.candidateRanges(p), func(r deliveryRange) bool {
+	return slices.DeleteFunc(c.rangesToDeadLetterIfLastDelivery(p), func(r deliveryRange) bool {
 		return (r.ackType == policy.Release && int(r.DeliveryCount) < group.Limit) ||
 			alreadyHasDeadLetter(r.Acquisition, group.Limit)
 	})
 }
 
-// candidateRanges returns the deliveries that need a dead letter if they are the last. A Reject that an earlier policy
-// has made a Release is among them, because that policy may be wrong about the limit.
-func (c *Config) candidateRanges(p *policy.Partition) (ranges []deliveryRange) {
+// rangesToDeadLetterIfLastDelivery returns the deliveries that need a dead letter if they are the last. A Reject that
+// an earlier policy has made a Release is among them, because that policy may be wrong about the limit.
+func (c *Config) rangesToDeadLetterIfLastDelivery(p *policy.Partition) (ranges []deliveryRange) {
 	for _, ackRange := range p.Ranges {
 		if ackRange.Type != policy.Reject && ackRange.Type != policy.Release {
 			continue
@@ -215,10 +215,10 @@ func countOffsets(ranges []deliveryRange) (n int64) {
 }
 
 // newItems returns an item for each range.
-func newItems(ranges []deliveryRange) []*item {
-	list := make([]*item, len(ranges))
+func newItems(ranges []deliveryRange) []*deadLetterItem {
+	list := make([]*deadLetterItem, len(ranges))
 	for i, r := range ranges {
-		list[i] = &item{
+		list[i] = &deadLetterItem{
 			offset:        r.First,
 			extraOffsets:  r.Last - r.First,
 			ackType:       r.ackType,
@@ -234,7 +234,7 @@ func newItems(ranges []deliveryRange) []*item {
 
 // newLetter creates the dead letter for an item. Its payload is added later. So is the name of its topic, if the proxy
 // has not seen it.
-func (w *writeJob) newLetter(p *policy.Partition, it *item) *letter.Letter {
+func (w *writeJob) newLetter(p *policy.Partition, it *deadLetterItem) *letter.Letter {
 	req := w.request
 	deadLetter := &letter.Letter{
 		Group:         string(req.GroupID),

@@ -43,12 +43,12 @@ func TestTimes(t *testing.T) {
 		r.start(map[string]any{"budget": "2s", "on_failure": strings.Fields(c.modes)})
 		now := time.Now()
 		r.policy.deps.Now = func() time.Time { return now }
-		it := &item{ackType: c.kind, deliveryCount: c.count, lockExpiresAt: now.Add(c.left)}
+		it := &deadLetterItem{ackType: c.kind, deliveryCount: c.count, lockExpiresAt: now.Add(c.left)}
 
 		w := &writeJob{
 			policy:     r.policy,
 			request:    &policy.Request{},
-			partitions: []partitionItems{{items: []*item{it}}},
+			partitions: []partitionItems{{items: []*deadLetterItem{it}}},
 			group:      r.policy.groups.Current("g1"),
 		}
 

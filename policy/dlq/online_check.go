@@ -122,28 +122,28 @@ func (o *onlineChecker) checkTargetTopics(ctx context.Context, templatesByKey ma
 }
 
 // checkTopicWritable finds out whether dead letters can be written to a topic.
-func (o *onlineChecker) checkTopicWritable(ctx context.Context, key, topic string) {
+func (o *onlineChecker) checkTopicWritable(ctx context.Context, configKey, topic string) {
 	got, err := kafkaclient.Topic(ctx, o.client, topic)
 	switch {
 	case errors.Is(err, kerr.UnknownTopicOrPartition) && o.config.Create != nil:
-		o.addNote(key, topic+": write permission not checked, because the topic does not exist yet")
-		o.checkTopicCreatable(ctx, key, topic, topic)
+		o.addNote(configKey, topic+": write permission not checked, because the topic does not exist yet")
+		o.checkTopicCreatable(ctx, configKey, topic, topic)
 	case errors.Is(err, kerr.UnknownTopicOrPartition):
-		o.addError(key, topic+": "+notices.Cause(err), "create the topic, or add the setting create")
+		o.addError(configKey, topic+": "+notices.Cause(err), "create the topic, or add the setting create")
 	case err != nil:
-		o.addError(key, topic+": "+notices.Cause(err), "")
+		o.addError(configKey, topic+": "+notices.Cause(err), "")
 	case !kafkaclient.Permits(got, kmsg.ACLOperationWrite):
-		o.addError(key, topic+": there is no permission to write", "")
+		o.addError(configKey, topic+": there is no permission to write", "")
 	default:
-		o.checkTopicsForLossRisks(ctx, key, topic, topic)
+		o.checkTopicsForLossRisks(ctx, configKey, topic, topic)
 	}
 }
 
 // checkTemplateTopics checks write access to all existing topics that match a template.
-func (o *onlineChecker) checkTemplateTopics(ctx context.Context, key, template string) {
+func (o *onlineChecker) checkTemplateTopics(ctx context.Context, configKey, template string) {
 	all, err := o.listTopics(ctx)
 	if err != nil {
-		o.addError(key, template+": "+notices.Cause(err), "")
+		o.addError(configKey, template+": "+notices.Cause(err), "")
 		return
 	}
 
@@ -160,37 +160,40 @@ func (o *onlineChecker) checkTemplateTopics(ctx context.Context, key, template s
 	if o.config.Create != nil {
 		example := strings.NewReplacer(topicPlaceholder, "ackproxy-validate", groupPlaceholder, "ackproxy-validate").
 			Replace(template)
-		if !o.checkCreateForTemplate(ctx, key, template, example) && len(found) == 0 {
-			o.addError(key, template+": the user sees no such topic, and may not create one for any source topic",
+		if !o.probeAnyTemplateTopicCreatable(ctx, configKey, template, example) && len(found) == 0 {
+			o.addError(configKey, template+": the user sees no such topic, and may not create one for any source topic",
 				"allow Write and Create on these topics")
 			return
 		}
 	}
 
-	o.checkTopicsForLossRisks(ctx, key, template, found...)
+	o.checkTopicsForLossRisks(ctx, configKey, template, found...)
 	switch {
 	case len(found) == 0:
 		text := template + ": write permission not checked, because no such topic exists yet, or the user cannot see it"
 		if o.config.Create == nil {
 			text += ", and ackproxy does not create it without the setting create"
 		}
-		o.addNote(key, text)
+		o.addNote(configKey, text)
 	case len(refused) > 0:
-		o.addError(key, abbreviateNames(refused)+": there is no permission to write", "")
+		o.addError(configKey, abbreviateNames(refused)+": there is no permission to write", "")
 	}
 }
 
-// checkCreateForTemplate returns false if the user may create neither the example nor a topic for any source.
-func (o *onlineChecker) checkCreateForTemplate(ctx context.Context, key, template, example string) bool {
+// probeAnyTemplateTopicCreatable returns false if the user may create neither the example nor a topic for any source.
+func (o *onlineChecker) probeAnyTemplateTopicCreatable(
+	ctx context.Context,
+	configKey, template, exampleTopic string,
+) bool {
 	earlierNotes := len(o.notes)
-	if denied := o.checkTopicCreatable(ctx, key, template, example); !denied {
+	if denied := o.checkTopicCreatable(ctx, configKey, template, exampleTopic); !denied {
 		return true
 	}
 
 	permitted, deniesAll := o.findCreatableTopic(ctx, template)
 	if permitted != "" { // least privilege: the refusal of a made-up name says nothing
 		o.notes = o.notes[:earlierNotes]
-		o.checkTopicCreatable(ctx, key, template, permitted)
+		o.checkTopicCreatable(ctx, configKey, template, permitted)
 	}
 	return !deniesAll
 }
@@ -237,13 +240,13 @@ func (o *onlineChecker) findCreatableTopic(ctx context.Context, template string)
 
 // checkTopicCreatable asks the broker whether a topic could be created. For a template, topic is an example. The broker
 // reports missing permissions and unsuitable settings. Nothing is created.
-func (o *onlineChecker) checkTopicCreatable(ctx context.Context, key, name, topic string) (denied bool) {
+func (o *onlineChecker) checkTopicCreatable(ctx context.Context, configKey, name, topic string) (denied bool) {
 	ctx, cancel := context.WithTimeout(ctx, controllerTimeout)
 	defer cancel()
 
 	made, err := o.config.newTopicSpec(topic).Create(ctx, o.client, true)
 	if made.Fallback != "" {
-		o.addNote(key, strings.Replace(made.Fallback, topic, name, 1))
+		o.addNote(configKey, strings.Replace(made.Fallback, topic, name, 1))
 	}
 	if err == nil || errors.Is(err, kerr.TopicAlreadyExists) {
 		return false
@@ -252,14 +255,14 @@ func (o *onlineChecker) checkTopicCreatable(ctx context.Context, key, name, topi
 	text := name + ": it could not be created: " + notices.Cause(err)
 	switch {
 	case ctx.Err() != nil:
-		o.addError(key, name+": the controller has not confirmed whether it could be created",
+		o.addError(configKey, name+": the controller has not confirmed whether it could be created",
 			"if a broker has just failed, try again in a minute")
 	case !errors.Is(err, kerr.TopicAuthorizationFailed):
-		o.addError(key, text, "")
+		o.addError(configKey, text, "")
 	case name == topic:
-		o.addError(key, text, "allow CREATE on it")
+		o.addError(configKey, text, "allow CREATE on it")
 	default: // each topic may have its own permissions
-		o.addNote(key, text+", tested with the topic "+topic)
+		o.addNote(configKey, text+", tested with the topic "+topic)
 	}
 
 	return errors.Is(err, kerr.TopicAuthorizationFailed)

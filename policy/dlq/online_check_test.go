@@ -21,11 +21,14 @@ import (
 func TestCheck(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	for name, configs := range map[string]map[string]*string{"dead.large": {keyMaxMessage: new("2000000")},
-		"dead.compact": {"cleanup.policy": new("compact,delete")}, "dead.short": {
+	for name, configs := range map[string]map[string]*string{
+		"dead.large":   {keyMaxMessage: new("2000000")},
+		"dead.compact": {"cleanup.policy": new("compact,delete")},
+		"dead.short": {
 			"retention.ms":    new("60000"),
 			"retention.bytes": new("1000000"),
-		}} {
+		},
+	} {
 		if _, err := r.admin().CreateTopic(t.Context(), 1, 1, configs, name); err != nil {
 			t.Fatal(err)
 		}

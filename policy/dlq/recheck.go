@@ -30,11 +30,11 @@ func (w *writeJob) queueReleasesForLimitRecheck() {
 
 	for i := range w.request.Partitions {
 		p := &w.request.Partitions[i]
-		for _, r := range w.policy.config.candidateRanges(p) {
+		for _, r := range w.policy.config.rangesToDeadLetterIfLastDelivery(p) {
 			isReleaseBelowLimit := r.ackType == policy.Release && int(r.DeliveryCount) < w.group.Limit
 			alreadyForwarded := r.Forwarded == policy.Release || r.Forwarded == policy.Reject
 			if isReleaseBelowLimit && !alreadyForwarded {
-				w.queueLimitRecheck(p, &item{
+				w.queueLimitRecheck(p, &deadLetterItem{
 					offset:        r.First,
 					ackType:       policy.Release,
 					deliveryCount: r.DeliveryCount,
@@ -68,8 +68,8 @@ func (p *Policy) queueDelayedReleaseRecheck(req *policy.Request, decided *policy
 	}
 
 	w := &writeJob{policy: p, request: req, startedAt: p.deps.Now(), group: p.groups.Peek(string(req.GroupID))}
-	for _, run := range p.config.candidateRanges(released) {
-		deadLetter := w.newLetter(released, &item{
+	for _, run := range p.config.rangesToDeadLetterIfLastDelivery(released) {
+		deadLetter := w.newLetter(released, &deadLetterItem{
 			offset:        run.First,
 			ackType:       policy.Release,
 			deliveryCount: run.DeliveryCount,
@@ -86,7 +86,7 @@ func (p *Policy) queueDelayedReleaseRecheck(req *policy.Request, decided *policy
 }
 
 // queueLimitRecheck queues the offsets from it.offset to last. Their records are fetched again if they are needed.
-func (w *writeJob) queueLimitRecheck(p *policy.Partition, it *item, last int64) {
+func (w *writeJob) queueLimitRecheck(p *policy.Partition, it *deadLetterItem, last int64) {
 	w.policy.queueLimitRecheck(&w.group, archivedRange{
 		firstLetter:    *w.newLetter(p, it),
 		lastOffset:     last,

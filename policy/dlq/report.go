@@ -7,15 +7,17 @@ import (
 )
 
 // isDurable reports whether the item has a dead letter that survives a crash.
-func (it *item) isDurable() bool { return it.state == stateProduced || it.state == stateSpooled }
+func (it *deadLetterItem) isDurable() bool {
+	return it.state == stateProduced || it.state == stateSpooled
+}
 
 // isAlreadyDeadLetter reports whether the item was skipped because its record is itself a dead letter.
-func (it *item) isAlreadyDeadLetter() bool {
+func (it *deadLetterItem) isAlreadyDeadLetter() bool {
 	return it.state == stateSkipped && it.noPayloadReason == policy.AlreadyDeadLetter
 }
 
 // describeDeadLetter describes the dead letter of an item for the audit log.
-func (it *item) describeDeadLetter(topic codec.UUID, partition int32) policy.DeadLetter {
+func (it *deadLetterItem) describeDeadLetter(topic codec.UUID, partition int32) policy.DeadLetter {
 	payload := letter.Full
 	reason := ""
 	if it.noPayloadReason == string(letter.Omitted) {
@@ -53,7 +55,7 @@ func appendDeadLetter(all []policy.DeadLetter, l policy.DeadLetter) []policy.Dea
 }
 
 // reportDeadLetter notifies the program of a dead letter that no verdict names.
-func (p *Policy) reportDeadLetter(it *item, deadLetter *letter.Letter) {
+func (p *Policy) reportDeadLetter(it *deadLetterItem, deadLetter *letter.Letter) {
 	if p.deps.DeadLettered == nil || (!it.isDurable() && !it.isAlreadyDeadLetter()) {
 		return
 	}
@@ -71,13 +73,13 @@ func (p *Policy) reportDeadLetter(it *item, deadLetter *letter.Letter) {
 }
 
 // onDeliveredFromSpool handles a dead letter that has reached its topic. stripped says that it lost its payload there.
-func (p *Policy) onDeliveredFromSpool(r *letter.Record, stripped bool) {
+func (p *Policy) onDeliveredFromSpool(r *letter.Record, payloadStripped bool) {
 	p.warnOfTopicRisksAsync(r)
 	p.countProducedLetter(r)
 
 	// Its request may have timed out before the disk write finished, so nothing may know of it yet.
 	info, _ := letter.Read(r.Headers)
-	it := &item{offset: info.Offset, state: stateProduced, topic: r.Topic}
+	it := &deadLetterItem{offset: info.Offset, state: stateProduced, topic: r.Topic}
 	_, it.noPayloadReason = readPayloadHeaders(r)
 
 	partition := sharePartition{
@@ -90,7 +92,7 @@ func (p *Policy) onDeliveredFromSpool(r *letter.Record, stripped bool) {
 		p.written.setItemRange(partition, it, writtenLetter{exists: true})
 	}
 
-	if stripped {
+	if payloadStripped {
 		p.reportDeadLetter(it, &letter.Letter{
 			Group:         info.Group,
 			Member:        info.Member,
@@ -109,7 +111,7 @@ func (p *Policy) reportSpoolOutcome(r policy.DeadLetterReport) {
 			group:       r.Group,
 			PartitionID: policy.PartitionID{Topic: r.TopicID, Index: r.Partition},
 		}
-		p.written.setItemRange(partition, &item{
+		p.written.setItemRange(partition, &deadLetterItem{
 			offset:       r.First,
 			extraOffsets: r.Last - r.First,
 		}, writtenLetter{exists: true})

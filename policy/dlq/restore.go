@@ -70,8 +70,8 @@ func (r payloadRestorer) Restore(ctx context.Context, spooled *letter.Record) (*
 		Source:        record,
 	}
 
-	var restored item
-	if !r.policy.config.setRecord(&restored, complete, true) || restored.noPayloadReason != "" {
+	var restored deadLetterItem
+	if !r.policy.config.setItemRecordOrReason(&restored, complete, true) || restored.noPayloadReason != "" {
 		return nil, nil
 	}
 

@@ -77,15 +77,15 @@ func TestOnlyFirstDeliveriesSkipTheWaitForSettings(t *testing.T) {
 		r := newRig(t)
 		r.start(map[string]any{"source": r.address(), "stand_down": standDown})
 		first := r.request(1, reject(0, 0))
-		if !r.policy.needsFreshSettings(first) {
+		if !r.policy.needsFreshGroupSettings(first) {
 			t.Error("a group whose settings were never read does not wait for them, want it to")
 		}
 		testkit.Eventually(t, "the settings", func() bool { return r.policy.groups.Current("g1").FromBroker })
 
-		if got, want := r.policy.needsFreshSettings(first), standDown != "never"; got != want {
+		if got, want := r.policy.needsFreshGroupSettings(first), standDown != "never"; got != want {
 			t.Errorf("stand_down %s: a first delivery waits: %v, want %v", standDown, got, want)
 		}
-		if !r.policy.needsFreshSettings(r.request(policy.MinDeliveryLimit, reject(0, 0))) {
+		if !r.policy.needsFreshGroupSettings(r.request(policy.MinDeliveryLimit, reject(0, 0))) {
 			t.Error("a delivery that may be the last does not wait for the settings, want it to")
 		}
 	}

@@ -222,8 +222,8 @@ func TestLockLeft(t *testing.T) {
 	t.Parallel()
 	now := time.Now()
 	parts := []partitionItems{
-		{items: []*item{{}, {lockExpiresAt: now.Add(40 * time.Second)}}},
-		{items: []*item{{lockExpiresAt: now.Add(9 * time.Second)}}},
+		{items: []*deadLetterItem{{}, {lockExpiresAt: now.Add(40 * time.Second)}}},
+		{items: []*deadLetterItem{{lockExpiresAt: now.Add(9 * time.Second)}}},
 	}
 	if d := minRemainingItemLock(parts, now, 30*time.Second); d != 9*time.Second {
 		t.Errorf("remaining lock: got %v, want 9s", d)

@@ -86,7 +86,7 @@ const flushPollInterval = 10 * time.Millisecond
 func (p *Policy) Flush(ctx context.Context) {
 	p.disableBackoff()
 	p.outbox.BeginFlush()
-	for ctx.Err() == nil && (p.hasBackgroundWrites() || p.outbox.HasDeliverable()) {
+	for ctx.Err() == nil && (p.isWritingInBackground() || p.outbox.HasDeliverable()) {
 		time.Sleep(flushPollInterval)
 	}
 }
@@ -107,12 +107,12 @@ func (p *Policy) Finish() {
 	}
 }
 
-func (p *Policy) hasBackgroundWrites() bool {
+func (p *Policy) isWritingInBackground() bool {
 	return p.rechecks.isBusy() || p.archived.isBusy() || p.cancellations.isBusy()
 }
 
 func (p *Policy) awaitBackgroundWrites(until time.Time) {
-	for time.Now().Before(until) && p.hasBackgroundWrites() {
+	for time.Now().Before(until) && p.isWritingInBackground() {
 		time.Sleep(flushPollInterval)
 	}
 }

@@ -19,7 +19,7 @@ const codeStorageError = 56 // KAFKA_STORAGE_ERROR, which is retriable
 // spoolUnproduced writes dead letters that were not produced to the spool. If the spool refuses one because too many
 // wait there already, it tries to produce it in the remaining time.
 func (w *writeJob) spoolUnproduced(ctx context.Context) {
-	var failed []*item
+	var failed []*deadLetterItem
 	for it := range w.pendingItems() {
 		if w.policy.shouldSpool(it, w.group) {
 			failed = append(failed, it)
@@ -40,7 +40,7 @@ func (w *writeJob) spoolUnproduced(ctx context.Context) {
 
 // writeToSpool writes the dead letters of items to the spool. Those that could not be written stay pending. The others
 // no longer need their memory.
-func (p *Policy) writeToSpool(ctx context.Context, items []*item) {
+func (p *Policy) writeToSpool(ctx context.Context, items []*deadLetterItem) {
 	letters := make([]outbox.Letter, len(items))
 	for i, it := range items {
 		letters[i] = outbox.Letter{
@@ -87,7 +87,7 @@ func (w *writeJob) buildVerdict() policy.Verdict {
 
 		if p.tooManyOffsets {
 			verdict.Cause = policy.CauseNoDeadLetter
-			w.applyToEntirePartition(&verdict, p, w.policy.chooseFallback(&item{}, groups.Settings{}),
+			w.applyToEntirePartition(&verdict, p, w.policy.chooseFallback(&deadLetterItem{}, groups.Settings{}),
 				errTooManyOffsets)
 			continue
 		}
@@ -136,7 +136,7 @@ func (p *Policy) warnOfFallback(state itemState, err error) {
 }
 
 // shouldSpool reports whether the spool is the first choice that may work.
-func (p *Policy) shouldSpool(it *item, group groups.Settings) bool {
+func (p *Policy) shouldSpool(it *deadLetterItem, group groups.Settings) bool {
 	for _, c := range p.config.OnFailure {
 		if c == Spool {
 			return !it.skipSpool && it.record.Topic != ""
@@ -168,12 +168,12 @@ func (w *writeJob) applyOpenBreaker() {
 }
 
 // isRedeliveredIfReleased reports whether the record will be delivered again if the Reject becomes a Release.
-func (it *item) isRedeliveredIfReleased(group *groups.Settings) bool {
+func (it *deadLetterItem) isRedeliveredIfReleased(group *groups.Settings) bool {
 	return it.ackType == policy.Reject && group.WillRedeliver(it.deliveryCount)
 }
 
 // chooseFallback returns what to do with an offset that has no dead letter. The spool has already been tried.
-func (p *Policy) chooseFallback(it *item, group groups.Settings) itemState {
+func (p *Policy) chooseFallback(it *deadLetterItem, group groups.Settings) itemState {
 	if it.renewing { // that harms no other record, and the next Renew is another attempt
 		return stateRenewed
 	}
@@ -272,7 +272,7 @@ func (w *writeJob) appendReleaseEdit(
 }
 
 func (p *partitionItems) hasState(state itemState) bool {
-	return slices.ContainsFunc(p.items, func(it *item) bool { return it.state == state })
+	return slices.ContainsFunc(p.items, func(it *deadLetterItem) bool { return it.state == state })
 }
 
 func (p *partitionItems) replaceState(from, to itemState) {

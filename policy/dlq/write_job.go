@@ -37,8 +37,9 @@ const (
 var itemStateNames = [...]string{"pending", "produced", "spooled", "skipped", "released", "renewed", "withheld",
 	"forwarded", "closed"}
 
-// item is one offset while its dead letter is written. Before and after that, it is a range of offsets that are alike.
-type item struct {
+// deadLetterItem is one offset while its dead letter is written. Before and after that, it is a range of offsets that
+// are alike.
+type deadLetterItem struct {
 	offset        int64
 	extraOffsets  int64 // how many offsets follow
 	ackType       int8
@@ -61,10 +62,10 @@ type item struct {
 
 // recordSource is where the dead letters of one partition come from.
 type recordSource struct {
-	newLetter      func(*item) *letter.Letter // without payload
-	cached         policy.Records             // as they were delivered; may be nil
-	reader         *source.Reader             // for records that are no longer kept
-	recordsExisted bool                       // each offset had a record
+	newLetter      func(*deadLetterItem) *letter.Letter // without payload
+	cached         policy.Records                       // as they were delivered; may be nil
+	reader         *source.Reader                       // for records that are no longer kept
+	recordsExisted bool                                 // each offset had a record
 }
 
 // writeJob writes the dead letters of one request, or of one archived record. Its creator owns its items. The exception
@@ -80,7 +81,8 @@ type writeJob struct {
 	// late to produce their dead letters, but enough time must be left to write those to the spool.
 	refetchCtx context.Context
 	partitions []partitionItems
-	toSpool    []*item // items that go to the spool after earlier dead letters; they can be written at any time
+	// items that go to the spool after earlier dead letters; they can be written at any time
+	toSpool []*deadLetterItem
 
 	extension *deadlineExtension // nil if the time for producing is fixed
 
@@ -101,8 +103,8 @@ var (
 )
 
 // pendingItems iterates over the items that have no result yet.
-func (w *writeJob) pendingItems() iter.Seq[*item] {
-	return func(yield func(*item) bool) {
+func (w *writeJob) pendingItems() iter.Seq[*deadLetterItem] {
+	return func(yield func(*deadLetterItem) bool) {
 		for i := range w.partitions {
 			for _, it := range w.partitions[i].items {
 				if it.state == statePending && !yield(it) {
@@ -116,11 +118,11 @@ func (w *writeJob) pendingItems() iter.Seq[*item] {
 // produceAll creates and produces all dead letters. Items that are not done by the deadline get an error. It returns
 // ctx, or the context that extends it.
 func (w *writeJob) produceAll(ctx context.Context) context.Context {
-	w.resetResults()
+	w.resetProduceResults()
 	for i := range w.partitions {
 		p := &w.partitions[i]
 		src := &recordSource{
-			newLetter:      func(it *item) *letter.Letter { return w.newLetter(p.partition, it) },
+			newLetter:      func(it *deadLetterItem) *letter.Letter { return w.newLetter(p.partition, it) },
 			cached:         w.request.Records,
 			reader:         w.policy.source.Reader(p.partition.TopicID, p.partition.Index),
 			recordsExisted: true, // clients acknowledge a gap as a gap
@@ -130,7 +132,7 @@ func (w *writeJob) produceAll(ctx context.Context) context.Context {
 			if it.state != statePending {
 				continue
 			}
-			w.startItem(ctx, it, src)
+			w.buildAndStartProducingItem(ctx, it, src)
 			if it.payloadSource == letter.Refetched {
 				ctx = w.extendDeadline(ctx)
 			}
@@ -138,12 +140,13 @@ func (w *writeJob) produceAll(ctx context.Context) context.Context {
 		src.reader.Close()
 	}
 
-	w.awaitResults(ctx)
+	w.awaitProduceResults(ctx)
 	return ctx
 }
 
-// startItem creates the dead letter of an item, and starts to produce it unless it must go to the spool.
-func (w *writeJob) startItem(ctx context.Context, it *item, src *recordSource) {
+// buildAndStartProducingItem creates the dead letter of an item, and starts to produce it unless it must go to the
+// spool.
+func (w *writeJob) buildAndStartProducingItem(ctx context.Context, it *deadLetterItem, src *recordSource) {
 	it.err = w.decisionCtx.Err()
 	if it.err != nil { // reading its record would only delay the verdict on the other items
 		return
@@ -154,13 +157,14 @@ func (w *writeJob) startItem(ctx context.Context, it *item, src *recordSource) {
 	}
 }
 
-// resetResults must be called before anything is produced. awaitResults then waits for all results, up to the deadline.
-func (w *writeJob) resetResults() {
+// resetProduceResults must be called before anything is produced. awaitProduceResults then waits for all results, up to
+// the deadline.
+func (w *writeJob) resetProduceResults() {
 	w.outstanding = 1
 	w.done = make(chan struct{})
 }
 
-func (w *writeJob) awaitResults(ctx context.Context) {
+func (w *writeJob) awaitProduceResults(ctx context.Context) {
 	w.policy.flushProducers()
 	w.mu.Lock()
 	w.outstanding--
@@ -172,12 +176,12 @@ func (w *writeJob) awaitResults(ctx context.Context) {
 	select {
 	case <-w.done:
 	case <-ctx.Done():
-		w.abandon(ctx.Err())
+		w.failPendingItems(ctx.Err())
 	}
 }
 
 // buildRecordAndReserveMemory creates a dead letter with its own copy of the data, and takes memory for it.
-func (w *writeJob) buildRecordAndReserveMemory(ctx context.Context, it *item, src *recordSource) {
+func (w *writeJob) buildRecordAndReserveMemory(ctx context.Context, it *deadLetterItem, src *recordSource) {
 	if !w.buildRecord(ctx, it, src) {
 		return
 	}
@@ -210,7 +214,7 @@ func (w *writeJob) buildRecordAndReserveMemory(ctx context.Context, it *item, sr
 	switch {
 	case usedReserve:
 		// at once, so that its memory is free before the other items are done
-		w.policy.writeToSpool(w.decisionCtx, []*item{it})
+		w.policy.writeToSpool(w.decisionCtx, []*deadLetterItem{it})
 		it.freeRecord()
 	case it.err != nil && w.policy.shouldSpool(it, w.group):
 		w.toSpool = append(w.toSpool, it)
@@ -218,7 +222,7 @@ func (w *writeJob) buildRecordAndReserveMemory(ctx context.Context, it *item, sr
 }
 
 // hasEarlierItemToSpool reports whether an earlier item for the same topic is on its way to the spool.
-func (w *writeJob) hasEarlierItemToSpool(it *item) bool {
+func (w *writeJob) hasEarlierItemToSpool(it *deadLetterItem) bool {
 	for _, earlier := range slices.Backward(w.toSpool) {
 		if earlier.cluster == it.cluster && earlier.topic == it.topic {
 			return true
@@ -230,7 +234,7 @@ func (w *writeJob) hasEarlierItemToSpool(it *item) bool {
 // waitForMemory waits for size bytes of memory for a dead letter. It drops the record while it waits, because it would
 // otherwise keep memory that is not counted. The record must be looked up again afterwards, and may be gone by then. If
 // a dead letter gets no memory in time, it uses spoolReserve, and goes to the spool.
-func (w *writeJob) waitForMemory(ctx context.Context, it *item, size int64) (usedReserve, ok bool) {
+func (w *writeJob) waitForMemory(ctx context.Context, it *deadLetterItem, size int64) (usedReserve, ok bool) {
 	it.record = letter.Record{Cluster: it.record.Cluster, Topic: it.record.Topic}
 	w.policy.flushProducers()
 	w.policy.writeToSpool(w.decisionCtx, w.toSpool) // frees their memory, which other requests may wait for
@@ -252,7 +256,7 @@ func (w *writeJob) waitForMemory(ctx context.Context, it *item, size int64) (use
 
 // buildRecord creates a dead letter, and finds its destination. The data is not copied. It returns false if there is no
 // dead letter to write.
-func (w *writeJob) buildRecord(ctx context.Context, it *item, src *recordSource) bool {
+func (w *writeJob) buildRecord(ctx context.Context, it *deadLetterItem, src *recordSource) bool {
 	deadLetter := src.newLetter(it)
 	if deadLetter.Topic == "" {
 		w.policy.sourceUrgency.RetryNowDuring(ctx)
@@ -274,17 +278,17 @@ func (w *writeJob) buildRecord(ctx context.Context, it *item, src *recordSource)
 		return false
 	}
 
-	return w.policy.config.setRecord(it, deadLetter, isRecord)
+	return w.policy.config.setItemRecordOrReason(it, deadLetter, isRecord)
 }
 
 // willBeRedelivered reports whether the record is delivered again if it gets no dead letter now.
-func (w *writeJob) willBeRedelivered(it *item) bool {
+func (w *writeJob) willBeRedelivered(it *deadLetterItem) bool {
 	return it.renewing ||
 		(it.isRedeliveredIfReleased(&w.group) && w.policy.chooseFallback(it, w.group) != stateForwarded)
 }
 
-// setRecord gives an item its dead letter, or the reason why it gets none.
-func (c *Config) setRecord(it *item, deadLetter *letter.Letter, isRecord bool) bool {
+// setItemRecordOrReason gives an item its dead letter, or the reason why it gets none.
+func (c *Config) setItemRecordOrReason(it *deadLetterItem, deadLetter *letter.Letter, isRecord bool) bool {
 	switch {
 	case !isRecord:
 		it.state = stateSkipped
@@ -324,7 +328,7 @@ func (c *Config) setRecord(it *item, deadLetter *letter.Letter, isRecord bool) b
 }
 
 // freeRecord releases the payload, because it is saved elsewhere or no longer needed.
-func (it *item) freeRecord() {
+func (it *deadLetterItem) freeRecord() {
 	it.record = letter.Record{}
 	if it.holdsReservation {
 		it.holdsReservation = false
@@ -333,7 +337,7 @@ func (it *item) freeRecord() {
 }
 
 // produceAsync starts to produce one dead letter.
-func (w *writeJob) produceAsync(ctx context.Context, it *item) {
+func (w *writeJob) produceAsync(ctx context.Context, it *deadLetterItem) {
 	w.mu.Lock()
 	w.outstanding++
 	w.mu.Unlock()
@@ -341,7 +345,7 @@ func (w *writeJob) produceAsync(ctx context.Context, it *item) {
 }
 
 // onProduceResult stores the result of producing a dead letter.
-func (w *writeJob) onProduceResult(it *item, r *letter.Record, err error) {
+func (w *writeJob) onProduceResult(it *deadLetterItem, r *letter.Record, err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 
@@ -361,9 +365,9 @@ func (w *writeJob) onProduceResult(it *item, r *letter.Record, err error) {
 	}
 }
 
-// abandon gives an error to all items without a result. Producing may go on for a moment, and keeps its memory until it
-// ends.
-func (w *writeJob) abandon(err error) {
+// failPendingItems gives an error to all items without a result. Producing may go on for a moment, and keeps its memory
+// until it ends.
+func (w *writeJob) failPendingItems(err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.abandoned = true

@@ -34,7 +34,7 @@ type Selector struct {
 
 // MatchesMember checks the group, the member and the client of a request.
 func (s *Selector) MatchesMember(r *policy.Request) bool {
-	return matchesAnyPattern(s.Group, r.GroupID) && matchesAnyPattern(s.Member, r.MemberID) && s.MatchesClient(r)
+	return isUnsetOrMatchesAny(s.Group, r.GroupID) && isUnsetOrMatchesAny(s.Member, r.MemberID) && s.MatchesClient(r)
 }
 
 // MatchesGroup checks the name of a group.
@@ -42,11 +42,11 @@ func (s *Selector) MatchesGroup(name string) bool { return pattern.MatchesAny(s.
 
 // MatchesClient checks the client of a request.
 func (s *Selector) MatchesClient(r *policy.Request) bool {
-	return matchesAnyPattern(s.ClientID, r.ClientID) && pattern.MatchesAny(s.Principal, r.Principal.Name) &&
+	return isUnsetOrMatchesAny(s.ClientID, r.ClientID) && pattern.MatchesAny(s.Principal, r.Principal.Name) &&
 		(s.Source == nil || (r.Conn != nil && pattern.Within(s.Source, r.Conn.Client)))
 }
 
-func matchesAnyPattern(patterns []pattern.Pattern, name []byte) bool {
+func isUnsetOrMatchesAny(patterns []pattern.Pattern, name []byte) bool {
 	return patterns == nil || pattern.MatchesAny(patterns, string(name))
 }
 

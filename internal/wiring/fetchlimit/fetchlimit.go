@@ -34,8 +34,8 @@ const (
 var Reasons = []Reason{ByRule, PolicyDown, PolicyFailed, Drain, Delay, Undelivered, Memory, SlowStarting,
 	Quota, HoldsRecords}
 
-// isBrief reports whether a reason concerns single fetches, and not a state that has an end of its own.
-func (r Reason) isBrief() bool { return r == Delay || r == Undelivered || r == Memory }
+// concernsSingleFetch reports whether a reason concerns single fetches, and not a state that has an end of its own.
+func (r Reason) concernsSingleFetch() bool { return r == Delay || r == Undelivered || r == Memory }
 
 // Limit is one reason to let fetches take fewer records than they ask for. Equal values are the same limit.
 type Limit struct {
@@ -65,7 +65,7 @@ type Limit struct {
 func (l *Limit) IsRate() bool { return l.Rate > 0 && !l.Pause && !l.DryRun }
 
 // IsPause reports whether a limit keeps all records from its members until its cause is over.
-func (l *Limit) IsPause() bool { return l.Pause && !l.DryRun && !l.Reason.isBrief() }
+func (l *Limit) IsPause() bool { return l.Pause && !l.DryRun && !l.Reason.concernsSingleFetch() }
 
 // KeepsWaiting reports whether a limit lets records wait that members could take. A partition may then go for long
 // without the acknowledgement that stores its start offset.

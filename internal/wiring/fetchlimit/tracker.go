@@ -94,7 +94,7 @@ func (t *Tracker) RecordLimited(l Limit, m Member) {
 	p := t.active[periodKey{Limit: l, group: m.Group}]
 	if p == nil {
 		q := quotaKey{principal: m.Principal, pauses: l.IsPause()}
-		if t.closed || !t.checkQuota(q, now) {
+		if t.closed || !t.fitsQuotaOrWarn(q, now) {
 			return
 		}
 		p = t.beginPeriod(periodKey{Limit: l, group: m.Group}, q, now)
@@ -155,7 +155,7 @@ func (t *Tracker) ReportAgain(group string) {
 	}
 }
 
-func (t *Tracker) checkQuota(q quotaKey, now time.Time) bool {
+func (t *Tracker) fitsQuotaOrWarn(q quotaKey, now time.Time) bool {
 	if t.quotaUsed[q] < maxPerPrincipal {
 		return true
 	}
@@ -228,7 +228,8 @@ func (t *Tracker) runReportLoop(stop <-chan struct{}) {
 // reportDueEvents reports what is due, and returns false if no limit is left.
 func (t *Tracker) reportDueEvents() bool {
 	for _, p := range t.activePeriods() {
-		isActive := p.Reason.isBrief() || t.IsLimitActive(p.Limit, p.group) // without the lock, because it takes others
+		// without the lock, because it takes others
+		isActive := p.Reason.concernsSingleFetch() || t.IsLimitActive(p.Limit, p.group)
 		t.reportEvents(t.takeDueEvents(p, isActive, false))
 	}
 	t.mu.Lock()
@@ -262,7 +263,7 @@ func (t *Tracker) takeDueEvents(p *limitPeriod, isActive, stopping bool) (due []
 
 	unused := p.isUnused(now)
 	ended := stopping || !isActive || unused
-	if p.reportedAt.IsZero() || (!ended && p.isRepeatDue(now)) {
+	if p.reportedAt.IsZero() || (!ended && p.isReminderEventDue(now)) {
 		maps.DeleteFunc(p.members, func(_ event.LimitedMember, at time.Time) bool {
 			return p.lastFetchAt.Sub(at) > repeatInterval
 		})
@@ -278,7 +279,7 @@ func (t *Tracker) takeDueEvents(p *limitPeriod, isActive, stopping bool) (due []
 
 	end := t.buildEvent(p, event.KindLimitEnded)
 	end.To = toAuditTime(now)
-	if unused || p.Reason.isBrief() {
+	if unused || p.Reason.concernsSingleFetch() {
 		end.To = toAuditTime(p.lastFetchAt)
 	} else {
 		end.Limit.AtStop = isActive
@@ -297,15 +298,15 @@ func (t *Tracker) takeDueEvents(p *limitPeriod, isActive, stopping bool) (due []
 // isUnused reports whether a limit has ended because it meets no more fetches. A pause lasts even without members.
 func (p *limitPeriod) isUnused(now time.Time) bool {
 	idle := now.Sub(p.lastFetchAt)
-	if p.Reason.isBrief() || p.IsRate() || p.Reason == Quota {
+	if p.Reason.concernsSingleFetch() || p.IsRate() || p.Reason == Quota {
 		return idle >= briefLimitTimeout
 	}
 	return idle >= abandonedAfter && !p.IsPause()
 }
 
-func (p *limitPeriod) isRepeatDue(now time.Time) bool {
+func (p *limitPeriod) isReminderEventDue(now time.Time) bool {
 	since := now.Sub(p.reportedAt)
-	mustNameNewMember := p.newMember && !p.AllMembers && !p.Reason.isBrief()
+	mustNameNewMember := p.newMember && !p.AllMembers && !p.Reason.concernsSingleFetch()
 	if p.outdated || mustNameNewMember {
 		return since >= memberInterval
 	}
@@ -379,7 +380,7 @@ var startMessages = map[Reason]struct {
 func (t *Tracker) logEvent(e *limitEvent) {
 	reason := Reason(e.Reason)
 	isLoggedElsewhere := reason == PolicyFailed || reason == Drain
-	if reason.isBrief() || isLoggedElsewhere || e.Limit.AtStop {
+	if reason.concernsSingleFetch() || isLoggedElsewhere || e.Limit.AtStop {
 		return
 	}
 
@@ -433,6 +434,6 @@ func (t *Tracker) Close() {
 	}
 
 	for _, p := range t.activePeriods() {
-		t.reportEvents(t.takeDueEvents(p, p.Reason.isBrief() || t.IsLimitActive(p.Limit, p.group), true))
+		t.reportEvents(t.takeDueEvents(p, p.Reason.concernsSingleFetch() || t.IsLimitActive(p.Limit, p.group), true))
 	}
 }

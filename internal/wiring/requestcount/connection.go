@@ -17,7 +17,7 @@ const MaxText = 400
 type Connection struct {
 	Counter        *Counter
 	allowedGroup   string // the latest group that the broker has let this connection use
-	lastFetchEntry *entry
+	lastFetchEntry *runningCount
 }
 
 // RecordResult records the result of a request or of one partition, and counts it if it is an error. It sets
@@ -51,7 +51,7 @@ func (c *Connection) RecordFetch(s *Source, hasRecords bool, sentAt, respondedAt
 
 	var rest *Count
 	if hasRecords {
-		rest = e.endEmptyPeriod(respondedAt)
+		rest = e.endEmptyFetchStreak(respondedAt)
 	} else {
 		e.countResponse(sentAt, respondedAt)
 	}
@@ -78,7 +78,7 @@ func (c *Connection) RecordUnansweredFetch(s *Source, sentAt, until time.Time) {
 	}
 }
 
-func (c *Connection) lockMemberEntry(s *Source) *entry {
+func (c *Connection) lockMemberEntry(s *Source) *runningCount {
 	if e := c.lastFetchEntry; e != nil {
 		e.mu.Lock()
 		if !e.removed && e.count.Group == s.Group && e.count.Member == s.Member {

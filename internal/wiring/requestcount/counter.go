@@ -116,13 +116,13 @@ type Counter struct {
 	accesses  *lru.Cache[groupAccess, struct{}]
 
 	mu      sync.Mutex // taken before the lock of an entry
-	entries map[entryKey]*entry
+	entries map[entryKey]*runningCount
 	used    map[account]int
 }
 
 // New returns a Counter, or nil if none of the observers is an Observer.
 func New(observers []policy.Observer) *Counter {
-	c := &Counter{entries: map[entryKey]*entry{}, used: map[account]int{}}
+	c := &Counter{entries: map[entryKey]*runningCount{}, used: map[account]int{}}
 	for _, o := range observers {
 		if wants, ok := o.(Observer); ok {
 			c.observers = append(c.observers, wants)
@@ -137,7 +137,7 @@ func New(observers []policy.Observer) *Counter {
 
 // lockEntry returns the locked entry for a result. Beyond its quota, it is counted without client, member and
 // partition, and beyond twice the quota without any name. Fetches without records get nil instead.
-func (c *Counter) lockEntry(s Source, r Result) *entry {
+func (c *Counter) lockEntry(s Source, r Result) *runningCount {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 
@@ -160,7 +160,7 @@ func (c *Counter) lockEntry(s Source, r Result) *entry {
 
 	e := c.entries[k]
 	if e == nil {
-		e = &entry{count: Count{Result: r}}
+		e = &runningCount{count: Count{Result: r}}
 		c.entries[k] = e
 		c.chargeQuota(k.account, 1)
 	}
@@ -170,9 +170,10 @@ func (c *Counter) lockEntry(s Source, r Result) *entry {
 	return e
 }
 
-func (c *Counter) fitsQuota(k entryKey, factor int) bool {
+func (c *Counter) fitsQuota(k entryKey, quotaMultiple int) bool {
 	return c.entries[k] != nil ||
-		(c.used[k.account] < factor*k.quota.perOwner && c.used[account{quota: k.quota}] < factor*k.quota.total)
+		(c.used[k.account] < quotaMultiple*k.quota.perOwner &&
+			c.used[account{quota: k.quota}] < quotaMultiple*k.quota.total)
 }
 
 func (c *Counter) chargeQuota(ownerAccount account, n int) {

@@ -19,7 +19,9 @@ func TestClientsAndTables(t *testing.T) {
 			Name:       "User:alice",
 			Source:     "sasl:PLAIN",
 			VerifiedBy: "broker",
-		}, ClientID: "app\xff", Software: "s/1",
+		},
+		ClientID: "app\xff",
+		Software: "s/1",
 	}
 
 	nodes := []policy.Node{{ID: 2, Host: "proxy", Port: 19102, Upstream: "k:9092"}}

@@ -70,9 +70,14 @@ func asProxy(frame []byte) (*policy.Request, bool) {
 			Source:     "sasl:PLAIN",
 			VerifiedBy: "broker",
 			Claim:      "sub",
-		}, Software: "apache-kafka-java/4.4.0",
-		APIKey: h.APIKey, APIVersion: h.APIVersion, CorrelationID: h.CorrelationID, ClientID: h.ClientID, Frame: frame,
-		Received: time.Unix(1700000001, 6).UTC(),
+		},
+		Software:      "apache-kafka-java/4.4.0",
+		APIKey:        h.APIKey,
+		APIVersion:    h.APIVersion,
+		CorrelationID: h.CorrelationID,
+		ClientID:      h.ClientID,
+		Frame:         frame,
+		Received:      time.Unix(1700000001, 6).UTC(),
 	}
 
 	if h.APIKey == codec.KeyShareFetch {

@@ -29,7 +29,7 @@ const maxNamedMarkers = 20
 
 type absentKey struct {
 	partition int32
-	reason    absence
+	reason    absenceReason
 }
 
 func addRange[K comparable](sets map[K]*ranges.Set, key K, first, last int64) {
@@ -39,7 +39,7 @@ func addRange[K comparable](sets map[K]*ranges.Set, key K, first, last int64) {
 	sets[key].Set(first, last, true)
 }
 
-func (r *rereader) countAbsentRecord(ref reference, reason absence) {
+func (r *sourceReplayer) countAbsentRecord(ref sourceRecordRef, reason absenceReason) {
 	// replayDeadLetters counts the dead letter, and replays the copy
 	if _, state := r.lookupReferenceState(ref); state.payloadRank > 0 {
 		r.fallbacks[ref.sourceRecord] = true
@@ -74,7 +74,7 @@ func (r *rereader) countAbsentRecord(ref reference, reason absence) {
 }
 
 // reportAbsentRanges passes the skipped offsets to Options.Refused, as ranges.
-func (r *rereader) reportAbsentRanges() {
+func (r *sourceReplayer) reportAbsentRanges() {
 	if r.Refused == nil {
 		return
 	}
@@ -99,7 +99,7 @@ func (r *rereader) reportAbsentRanges() {
 
 // saveAbsentRangesToHistory writes absent offsets to the history. A scheduled run then fails only once for an expired
 // record, and a report stops asking for the replay of a marker.
-func (r *rereader) saveAbsentRangesToHistory(ctx context.Context) error {
+func (r *sourceReplayer) saveAbsentRangesToHistory(ctx context.Context) error {
 	var entries []*kgo.Record
 	for key, skipped := range r.absent {
 		var kind history.Kind

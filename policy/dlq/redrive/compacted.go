@@ -118,7 +118,7 @@ func (k *keyVersions) scanNewTargetRecords(
 			}
 		}
 		k.scanned = current
-		err = current.forEachRemainingRecord(ctx, client, k.observeTargetRecord, progress)
+		err = current.forEachRemainingRecord(ctx, client, k.updateLatestFromTargetRecord, progress)
 	}
 
 	if errors.Is(err, kerr.TopicAuthorizationFailed) {
@@ -129,7 +129,7 @@ func (k *keyVersions) scanNewTargetRecords(
 	return err
 }
 
-func (k *keyVersions) observeTargetRecord(r *kgo.Record) error {
+func (k *keyVersions) updateLatestFromTargetRecord(r *kgo.Record) error {
 	hash := hashRecordKey(r.Key)
 	before, watched := k.latest[hash]
 	if !watched {
@@ -154,9 +154,9 @@ func (k *keyVersions) raiseLatestOffset(key uint64, offset int64) (watched bool)
 	return watched
 }
 
-// checkSupersededOrClaim reports whether replaying the record would undo a later value or a tombstone. chosen has the
-// offsets of the records that the same transaction replays, and gains this one.
-func (k *keyVersions) checkSupersededOrClaim(dead *deadLetter, chosen map[uint64]int64) bool {
+// checkSupersededElseMarkChosen reports whether replaying the record would undo a later value or a tombstone. chosen
+// has the offsets of the records that the same transaction replays, and gains this one.
+func (k *keyVersions) checkSupersededElseMarkChosen(dead *deadLetter, chosenOffsetByKey map[uint64]int64) bool {
 	id, written := k.sourceTopicIDAndTime(dead)
 	key := hashPartitionAndKey(id, dead.Partition, dead.record.Key)
 	isFromTarget := id == k.target.id
@@ -167,7 +167,7 @@ func (k *keyVersions) checkSupersededOrClaim(dead *deadLetter, chosen map[uint64
 
 	wasCompactedAway := isMissingFromTarget && dead.Offset < s.end && (dead.Offset >= s.start || !k.expires)
 	switch {
-	case dead.Offset >= 0 && max(k.offsets[key], chosen[key]) > dead.Offset:
+	case dead.Offset >= 0 && max(k.offsets[key], chosenOffsetByKey[key]) > dead.Offset:
 		return true
 	case latest != 0 && elsewhere && time.UnixMilli(int64(latest>>partitionBits)).After(written):
 		return true
@@ -175,6 +175,6 @@ func (k *keyVersions) checkSupersededOrClaim(dead *deadLetter, chosen map[uint64
 		return true // compaction has removed the record, and then its tombstone
 	}
 
-	chosen[key] = dead.Offset
+	chosenOffsetByKey[key] = dead.Offset
 	return false
 }

@@ -102,7 +102,7 @@ func encodeRecord(r *kgo.Record) []byte {
 }
 
 // produceRecords produces the records of a selection in their order. Each compressed one is produced by itself.
-func (r *redriver) produceRecords(ctx context.Context, client *kgo.Client, sel *selection) error {
+func (r *redriver) produceRecords(ctx context.Context, client *kgo.Client, sel *replayBatch) error {
 	defer r.compressor.codec.Store(int32(kgo.CodecNone))
 	for first := 0; first < len(sel.records); {
 		codec := sel.codecs[first]

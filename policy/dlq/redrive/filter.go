@@ -32,22 +32,28 @@ type filterTerm struct {
 
 // textFilterFields has the keys whose values are patterns.
 var textFilterFields = map[string]func(*letter.Info) string{
-	"topic": func(i *letter.Info) string { return i.Topic }, "group": func(i *letter.Info) string { return i.Group },
-	"reason": func(i *letter.Info) string { return string(i.Reason) }, "message": func(i *letter.Info) string {
+	"topic":  func(i *letter.Info) string { return i.Topic },
+	"group":  func(i *letter.Info) string { return i.Group },
+	"reason": func(i *letter.Info) string { return string(i.Reason) },
+	"message": func(i *letter.Info) string {
 		return i.Message
 	},
-	"member": func(i *letter.Info) string { return i.Member }, "client-id": func(i *letter.Info) string {
+	"member": func(i *letter.Info) string { return i.Member },
+	"client-id": func(i *letter.Info) string {
 		return i.ClientID
 	},
-	"principal": func(i *letter.Info) string { return i.Principal }, "payload": func(i *letter.Info) string {
+	"principal": func(i *letter.Info) string { return i.Principal },
+	"payload": func(i *letter.Info) string {
 		return string(i.Payload)
 	},
-	"id": func(i *letter.Info) string { return i.ID }, "key": func(i *letter.Info) string { return i.Key },
+	"id":  func(i *letter.Info) string { return i.ID },
+	"key": func(i *letter.Info) string { return i.Key },
 }
 
 // numberFilterFields has the keys whose values are numbers.
 var numberFilterFields = map[string]func(*letter.Info) int64{
-	"partition": func(i *letter.Info) int64 { return int64(i.Partition) }, "offset": func(i *letter.Info) int64 {
+	"partition": func(i *letter.Info) int64 { return int64(i.Partition) },
+	"offset": func(i *letter.Info) int64 {
 		return i.Offset
 	},
 	"hops": func(i *letter.Info) int64 { return int64(i.Hops) },

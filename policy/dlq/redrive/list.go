@@ -79,7 +79,7 @@ func (r *Range) errorf(format string, args ...any) error {
 }
 
 // checkListBounds refuses offsets beyond the end of the log, where a second run would find the copies of the first.
-func (r *rereader) checkListBounds() error {
+func (r *sourceReplayer) checkListBounds() error {
 	for _, listed := range r.Records {
 		if !r.isRangeOfSourceTopic(&listed) || cmp.Or(listed.TopicID, r.source.id) != r.source.id {
 			continue
@@ -94,12 +94,12 @@ func (r *rereader) checkListBounds() error {
 }
 
 // isRangeOfSourceTopic accepts the topic id too, because a list has only the id if no proxy knew the topic's name.
-func (r *rereader) isRangeOfSourceTopic(listed *Range) bool {
+func (r *sourceReplayer) isRangeOfSourceTopic(listed *Range) bool {
 	return listed.Topic == r.Reread || listed.Topic == r.source.id
 }
 
 // addReferencesForRange adds a reference for each selected record of a range.
-func (r *rereader) addReferencesForRange(listed *Range) {
+func (r *sourceReplayer) addReferencesForRange(listed *Range) {
 	dead := deadLetter{Info: letter.Info{
 		Group:     listed.Group,
 		Topic:     listed.Topic,

@@ -24,7 +24,7 @@ func (s sourceRecord) withoutChecksum() sourceRecord {
 
 // applyOrDeferHistoryEntry applies an entry of the history, unless only the source record can show whether the entry is
 // about it.
-func (r *rereader) applyOrDeferHistoryEntry(entry *history.Entry) {
+func (r *sourceReplayer) applyOrDeferHistoryEntry(entry *history.Entry) {
 	isInScope := entry.Kind == history.Replayed && (r.scope == "" || entry.Group == r.scope)
 	isSameRoute := entry.Topic == r.Reread && entry.Target == cmp.Or(r.To, r.Reread)
 	if !isInScope || !isSameRoute || entry.TopicID == r.source.id {
@@ -53,7 +53,7 @@ func (r *rereader) applyOrDeferHistoryEntry(entry *history.Entry) {
 }
 
 // wasReplayedFromOldTopic reports whether a reference without an identity was handled before its topic was recreated.
-func (r *rereader) wasReplayedFromOldTopic(ref reference) bool {
+func (r *sourceReplayer) wasReplayedFromOldTopic(ref sourceRecordRef) bool {
 	if ref.origin.Value().topicID != "" || ref.checksum != 0 || ref.failedAt <= 0 {
 		return false
 	}
@@ -64,7 +64,7 @@ func (r *rereader) wasReplayedFromOldTopic(ref reference) bool {
 
 // wasReplayedWithoutID reports whether another tool's dead letter has replayed a record. If the record is gone, so that
 // its checksum is unknown, any replay since its failure counts.
-func (r *rereader) wasReplayedWithoutID(ref reference, checksum uint32) bool {
+func (r *sourceReplayer) wasReplayedWithoutID(ref sourceRecordRef, checksum uint32) bool {
 	return slices.ContainsFunc(r.ambiguous[ref.withoutChecksum()], func(replay ambiguousReplay) bool {
 		isSameRecord := replay.checksum == checksum || (checksum == 0 && replay.replayedAt >= ref.failedAt)
 		return !replay.isOldTopic && isSameRecord

@@ -25,8 +25,8 @@ func (dead *deadLetter) sourceRecord() sourceRecord {
 	return sourceRecord{offset: dead.Offset, partition: dead.Partition, checksum: dead.source.Checksum}
 }
 
-// reference points to a failed record in its source topic. It is small, because there may be millions.
-type reference struct {
+// sourceRecordRef points to a failed record in its source topic. It is small, because there may be millions.
+type sourceRecordRef struct {
 	sourceRecord
 	failedAt  int64 // milliseconds since 1970; not positive: unknown
 	timestamp int64 // the record's time, in milliseconds since 1970; not positive: unknown
@@ -57,7 +57,7 @@ func (r *redriver) needsSourceRecord(dead *deadLetter) bool {
 }
 
 // collectReferences finds the selected records that were not replayed yet, in the order of the source topic.
-func (r *rereader) collectReferences(ctx context.Context) error {
+func (r *sourceReplayer) collectReferences(ctx context.Context) error {
 	for i := range r.Records {
 		r.addReferencesForRange(&r.Records[i])
 	}
@@ -79,7 +79,7 @@ func (r *rereader) collectReferences(ctx context.Context) error {
 	}
 
 	r.dropUnwantedReferences()
-	slices.SortStableFunc(r.references, func(a, b reference) int {
+	slices.SortStableFunc(r.references, func(a, b sourceRecordRef) int {
 		return cmp.Or(cmp.Compare(a.partition, b.partition), cmp.Compare(a.offset, b.offset))
 	})
 	return nil
@@ -87,7 +87,7 @@ func (r *rereader) collectReferences(ctx context.Context) error {
 
 // collectReferencesFromDLQ reads the topic from its start, because runs without Options.Reread commit offsets past the
 // dead letters that they skip.
-func (r *rereader) collectReferencesFromDLQ(ctx context.Context) error {
+func (r *sourceReplayer) collectReferencesFromDLQ(ctx context.Context) error {
 	deadLetters, err := listSpans(ctx, r.client, r.Topic, nil)
 	if err != nil {
 		return err
@@ -117,7 +117,7 @@ func (r *rereader) collectReferencesFromDLQ(ctx context.Context) error {
 }
 
 // countAndSelect counts a dead letter or a listed record, and reports whether the filter selects it for a replay.
-func (r *rereader) countAndSelect(dead *deadLetter) bool {
+func (r *sourceReplayer) countAndSelect(dead *deadLetter) bool {
 	if r.referenceFilter.willMatchWhenOlder(dead, r.now) {
 		r.result.Younger++
 		return false
@@ -137,8 +137,8 @@ func (r *rereader) countAndSelect(dead *deadLetter) bool {
 	return false
 }
 
-func newReference(dead *deadLetter, excludedCause string) reference {
-	return reference{
+func newReference(dead *deadLetter, excludedCause string) sourceRecordRef {
+	return sourceRecordRef{
 		sourceRecord: dead.sourceRecord(),
 		failedAt:     dead.Time.UnixMilli(),
 		timestamp:    dead.Timestamp.UnixMilli(),
@@ -151,7 +151,7 @@ func newReference(dead *deadLetter, excludedCause string) reference {
 	}
 }
 
-func (r *rereader) addReference(dead *deadLetter, excludedCause string) {
+func (r *sourceReplayer) addReference(dead *deadLetter, excludedCause string) {
 	ref := newReference(dead, excludedCause)
 	r.references = append(r.references, ref)
 
@@ -163,7 +163,7 @@ func (r *rereader) addReference(dead *deadLetter, excludedCause string) {
 
 // lookupReferenceState looks up a reference in the index. A reference with neither a topic id nor a checksum means the
 // present topic, so that the replays of an earlier topic with the same name do not hide its record.
-func (r *rereader) lookupReferenceState(ref reference) (indexKey, recordState) {
+func (r *sourceReplayer) lookupReferenceState(ref sourceRecordRef) (indexKey, recordState) {
 	entry := history.Entry{
 		Topic:     r.Reread,
 		TopicID:   ref.origin.Value().topicID,
@@ -182,7 +182,7 @@ func (r *rereader) lookupReferenceState(ref reference) (indexKey, recordState) {
 }
 
 // dropUnwantedReferences counts and removes the references that were replayed already, or that need Options.Include.
-func (r *rereader) dropUnwantedReferences() {
+func (r *sourceReplayer) dropUnwantedReferences() {
 	causes := map[string]bool{}
 	wanted := r.references[:0]
 	for _, ref := range r.references {

@@ -40,7 +40,7 @@ func (r *redriver) chooseCodecOrRefuse(
 
 // isolateRefusedRecord helps to find the record that a topic refuses. It makes the next transactions read the same
 // records one by one.
-func (r *redriver) isolateRefusedRecord(read []*kgo.Record, sel *selection, err error) {
+func (r *redriver) isolateRefusedRecord(read []*kgo.Record, sel *replayBatch, err error) {
 	if len(read) == 1 && len(sel.codecs) == 1 {
 		r.refused[read[0].Partition] = refusedLetter{offset: read[0].Offset, codec: sel.codecs[0], err: err}
 	}

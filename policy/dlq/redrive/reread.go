@@ -18,13 +18,14 @@ import (
 // maxPendingBytes limits the records in one transaction, because small references can stand for large records.
 const maxPendingBytes = 4 << 20
 
-// rereader replays records from their source topic. It commits no offsets, so only the history prevents duplicates.
-type rereader struct {
+// sourceReplayer replays records from their source topic. It commits no offsets, so only the history prevents
+// duplicates.
+type sourceReplayer struct {
 	*redriver
 	source                         *sourceTopic
 	referenceFilter, payloadFilter Filter
 
-	references []reference
+	references []sourceRecordRef
 	pending    []*deadLetter // read from the source topic, and not replayed yet
 	absent     map[absentKey]*ranges.Set
 	ambiguous  map[sourceRecord][]ambiguousReplay // by position alone
@@ -38,7 +39,7 @@ func (r *redriver) replayFromSource(ctx context.Context) error {
 	}
 	source.ignoreTimestamps = r.IgnoreTimestamps
 
-	reader := &rereader{redriver: r, source: source, absent: map[absentKey]*ranges.Set{}}
+	reader := &sourceReplayer{redriver: r, source: source, absent: map[absentKey]*ranges.Set{}}
 	reader.ambiguous = map[sourceRecord][]ambiguousReplay{}
 	reader.referenceFilter, reader.payloadFilter = r.Filter.splitByPayload()
 	if err := reader.planReferences(ctx); err != nil {
@@ -71,7 +72,7 @@ func (r *redriver) resetPlan() {
 	r.singleRecordTxnsLeft = 0
 }
 
-func (r *rereader) planReferences(ctx context.Context) error {
+func (r *sourceReplayer) planReferences(ctx context.Context) error {
 	if err := r.checkListBounds(); err != nil {
 		return err
 	}
@@ -106,13 +107,13 @@ func (r *rereader) planReferences(ctx context.Context) error {
 	return nil
 }
 
-func (r *rereader) reportProgress(report func(done, total int64), reader *sourceReader) {
+func (r *sourceReplayer) reportProgress(report func(done, total int64), reader *sourceReader) {
 	if report != nil {
 		report(int64(len(r.references)-len(reader.unread)), int64(len(r.references)))
 	}
 }
 
-func (r *rereader) replayReferences(ctx context.Context) error {
+func (r *sourceReplayer) replayReferences(ctx context.Context) error {
 	reader := sourceReader{sourceTopic: r.source, unread: r.references}
 	defer func() {
 		r.result.Remaining = int64(len(reader.unread) + len(r.pending))
@@ -126,7 +127,7 @@ func (r *rereader) replayReferences(ctx context.Context) error {
 			return nil
 		}
 
-		size := r.takeTransactionSize()
+		size := r.takeNextTransactionRecordLimit()
 		if r.Limit > 0 {
 			size = min(size, r.Limit-int(r.result.Redriven))
 		}
@@ -142,7 +143,7 @@ func (r *rereader) replayReferences(ctx context.Context) error {
 }
 
 // readSourceIntoPending reads records until there are enough for a transaction.
-func (r *rereader) readSourceIntoPending(ctx context.Context, reader *sourceReader, size int) error {
+func (r *sourceReplayer) readSourceIntoPending(ctx context.Context, reader *sourceReader, size int) error {
 	pendingBytes := 0
 	for _, dead := range r.pending {
 		pendingBytes += maxEncodedSize(dead.record)
@@ -176,7 +177,7 @@ func (r *rereader) readSourceIntoPending(ctx context.Context, reader *sourceRead
 }
 
 // filterFetchedRecord applies the conditions that need the record itself, and counts a record that fails them.
-func (r *rereader) filterFetchedRecord(ref reference, dead *deadLetter) bool {
+func (r *sourceReplayer) filterFetchedRecord(ref sourceRecordRef, dead *deadLetter) bool {
 	switch {
 	case !r.payloadFilter.matchesDeadLetter(dead, r.now):
 		r.result.Filtered++
@@ -190,7 +191,7 @@ func (r *rereader) filterFetchedRecord(ref reference, dead *deadLetter) bool {
 	return false
 }
 
-func (r *rereader) warnOfUnverifiedIdentity() {
+func (r *sourceReplayer) warnOfUnverifiedIdentity() {
 	remedy := "add --filter newer=AGE with the age of the topic"
 	if r.Topic == "" {
 		remedy = "remove the lines about the earlier topic"
@@ -201,7 +202,7 @@ func (r *rereader) warnOfUnverifiedIdentity() {
 
 // buildDeadLetter returns the dead letter that a proxy would have written. It copies the record, which would otherwise
 // keep its whole fetch response in memory.
-func (r *rereader) buildDeadLetter(ref reference, rec *kgo.Record) *deadLetter {
+func (r *sourceReplayer) buildDeadLetter(ref sourceRecordRef, rec *kgo.Record) *deadLetter {
 	original := &policy.Record{Timestamp: rec.Timestamp.UnixMilli()}
 	for _, h := range rec.Headers {
 		header := policy.RecordHeader{Key: strings.Clone(h.Key), Value: bytes.Clone(h.Value)}
@@ -239,8 +240,8 @@ func (r *rereader) buildDeadLetter(ref reference, rec *kgo.Record) *deadLetter {
 }
 
 // replayPending replays the first pending records in one transaction. They stay pending if it must be tried again.
-func (r *rereader) replayPending(ctx context.Context, count int) error {
-	sel, err := r.newSelection(ctx)
+func (r *sourceReplayer) replayPending(ctx context.Context, count int) error {
+	sel, err := r.newReplayBatch(ctx)
 	if err != nil {
 		return err
 	}
@@ -260,7 +261,7 @@ func (r *rereader) replayPending(ctx context.Context, count int) error {
 	if !r.DryRun && len(sel.records) > 0 {
 		startedAt := time.Now()
 		err, endErr := r.runInTransaction(ctx, func() error {
-			return r.produceSelectionAndHistory(ctx, r.client.Client, sel)
+			return r.produceBatchAndHistory(ctx, r.client.Client, sel)
 		})
 		r.resizeTransactions(time.Since(startedAt))
 		if err != nil || endErr != nil {
@@ -268,7 +269,7 @@ func (r *rereader) replayPending(ctx context.Context, count int) error {
 		}
 	}
 
-	r.applyCommittedSelection(sel)
+	r.recordCommittedBatch(sel)
 	r.pending = slices.Delete(r.pending, 0, count)
 	if r.DryRun {
 		r.transactionRecords = maxRecordsPerRead

@@ -12,15 +12,15 @@ import (
 	"github.com/ackproxy/ackproxy/policy/dlq/produce"
 )
 
-// selection is what one transaction replays. It changes the state of the run only when it is committed.
-type selection struct {
+// replayBatch is what one transaction replays. It changes the state of the run only when it is committed.
+type replayBatch struct {
 	letters  []*deadLetter
 	records  []*kgo.Record              // one for each of letters
 	codecs   []kgo.CompressionCodecType // one for each of records
 	counts   Result
 	skipped  []skippedLetter
 	keys     map[indexKey]bool
-	versions map[uint64]int64 // see keyVersions.checkSupersededOrClaim
+	versions map[uint64]int64 // see keyVersions.checkSupersededElseMarkChosen
 	handled  int              // how many of the records that were read it covers; Options.Limit leaves out the rest
 }
 
@@ -30,8 +30,8 @@ type skippedLetter struct {
 	err error
 }
 
-// newSelection returns an empty selection, after it has read the newest values of compacted targets.
-func (r *redriver) newSelection(ctx context.Context) (*selection, error) {
+// newReplayBatch returns an empty selection, after it has read the newest values of compacted targets.
+func (r *redriver) newReplayBatch(ctx context.Context) (*replayBatch, error) {
 	for _, t := range r.targets {
 		if t != nil && t.keys != nil {
 			if err := t.keys.scanNewTargetRecords(ctx, r.client, r.Scanning); err != nil {
@@ -39,13 +39,13 @@ func (r *redriver) newSelection(ctx context.Context) (*selection, error) {
 			}
 		}
 	}
-	sel := &selection{counts: Result{To: map[string]int{}}, keys: map[indexKey]bool{}, versions: map[uint64]int64{}}
+	sel := &replayBatch{counts: Result{To: map[string]int{}}, keys: map[indexKey]bool{}, versions: map[uint64]int64{}}
 	return sel, nil
 }
 
 // selectRecordsToReplay selects the records to produce, out of the records that were read from the dead-letter topic.
-func (r *redriver) selectRecordsToReplay(ctx context.Context, read []*kgo.Record) (*selection, error) {
-	sel, err := r.newSelection(ctx)
+func (r *redriver) selectRecordsToReplay(ctx context.Context, read []*kgo.Record) (*replayBatch, error) {
+	sel, err := r.newReplayBatch(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -98,7 +98,7 @@ func (r *redriver) capCommittedOffset(rec *kgo.Record) {
 
 // countOrSelectDeadLetter counts a dead letter, and selects it if it is the one that replays its record. That is the
 // fullest one, even if the filter has selected the record by another.
-func (r *redriver) countOrSelectDeadLetter(ctx context.Context, sel *selection, dead *deadLetter) error {
+func (r *redriver) countOrSelectDeadLetter(ctx context.Context, sel *replayBatch, dead *deadLetter) error {
 	key, state, _ := r.index.lookupState(&dead.source)
 	shouldReplay := state.flags&(flagSelected|flagReplayed) == flagSelected && !sel.keys[key] &&
 		dead.payloadRank >= state.payloadRank
@@ -125,7 +125,7 @@ func (r *redriver) countOrSelectDeadLetter(ctx context.Context, sel *selection, 
 
 // selectIfTargetAccepts selects the record of a dead letter, unless it has too many hops, or its target is missing,
 // would refuse it or has a newer value.
-func (r *redriver) selectIfTargetAccepts(ctx context.Context, sel *selection, dead *deadLetter, key indexKey) error {
+func (r *redriver) selectIfTargetAccepts(ctx context.Context, sel *replayBatch, dead *deadLetter, key indexKey) error {
 	counts := &sel.counts
 	t := r.targets[dead.source.Target]
 	switch {
@@ -146,7 +146,7 @@ func (r *redriver) selectIfTargetAccepts(ctx context.Context, sel *selection, de
 	case refusal != nil:
 		counts.Skipped.Refused++
 		sel.skipped = append(sel.skipped, skippedLetter{id: r.catalog.deadLetterID(dead), err: refusal})
-	case t.keys != nil && t.keys.checkSupersededOrClaim(dead, sel.versions):
+	case t.keys != nil && t.keys.checkSupersededElseMarkChosen(dead, sel.versions):
 		counts.Skipped.Superseded++
 		sel.skipped = append(sel.skipped, skippedLetter{id: r.catalog.deadLetterID(dead), err: ErrSuperseded})
 	default:
@@ -182,8 +182,8 @@ func (r *redriver) buildReplayRecord(t *targetTopic, dead *deadLetter) *kgo.Reco
 	return record
 }
 
-// applyCommittedSelection updates the result and the index after a selection was replayed.
-func (r *redriver) applyCommittedSelection(sel *selection) {
+// recordCommittedBatch updates the result and the index after a selection was replayed.
+func (r *redriver) recordCommittedBatch(sel *replayBatch) {
 	r.result.addCounts(&sel.counts)
 	for _, dead := range sel.letters {
 		r.bystanders.recordReplay(dead, r.index.setFlagsIfPresent(&dead.source, flagReplayed).groupBits)

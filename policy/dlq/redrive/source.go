@@ -23,11 +23,11 @@ const (
 	producerClockSkew = 5 * time.Second
 )
 
-// absence says why a source topic does not have the record of a reference.
-type absence uint8
+// absenceReason says why a source topic does not have the record of a reference.
+type absenceReason uint8
 
 const (
-	absenceNone absence = iota
+	absenceNone absenceReason = iota
 	absenceNoRecord
 	absenceExpired
 	absenceRecreated
@@ -77,7 +77,7 @@ func (s *sourceTopic) hasReachedOffset(partition int32, offset int64) bool {
 // sourceReader reads the records of sorted references.
 type sourceReader struct {
 	*sourceTopic
-	unread []reference
+	unread []sourceRecordRef
 
 	partition int32
 	cursor    *kafkaread.Cursor // nil before the first fetch
@@ -85,7 +85,7 @@ type sourceReader struct {
 }
 
 // readNext takes the first unread reference, and returns its record, or why the topic does not have that record.
-func (r *sourceReader) readNext(ctx context.Context) (reference, *kgo.Record, absence, error) {
+func (r *sourceReader) readNext(ctx context.Context) (sourceRecordRef, *kgo.Record, absenceReason, error) {
 	ref := r.unread[0]
 	r.unread = r.unread[1:]
 	switch {
@@ -107,7 +107,7 @@ func (r *sourceReader) readNext(ctx context.Context) (reference, *kgo.Record, ab
 	// A fetch returns the next record if the requested record is gone.
 	switch {
 	case len(r.fetched) > 0 && r.fetched[0].Offset == ref.offset:
-		return ref, r.fetched[0], r.checkRecordIdentity(ref, r.fetched[0]), nil
+		return ref, r.fetched[0], r.reasonRecordDiffersFromRef(ref, r.fetched[0]), nil
 	case ref.offset < r.starts[ref.partition]:
 		return ref, nil, absenceExpired, nil
 	}
@@ -116,7 +116,7 @@ func (r *sourceReader) readNext(ctx context.Context) (reference, *kgo.Record, ab
 
 // fetchFrom moves the cursor past a reference. An empty response does not move a cursor, so it never counts as proof
 // that a record is gone.
-func (r *sourceReader) fetchFrom(ctx context.Context, ref reference) (err error) {
+func (r *sourceReader) fetchFrom(ctx context.Context, ref sourceRecordRef) (err error) {
 	if r.cursor == nil || r.partition != ref.partition {
 		r.partition = ref.partition
 		r.cursor = newReadCommittedCursor(r.client, r.topic, ref.partition, ref.offset, ref.offset)
@@ -144,7 +144,7 @@ func (r *sourceReader) fetchFrom(ctx context.Context, ref reference) (err error)
 }
 
 // lastNearOffset returns the offset of the last reference that follows ref without a large gap.
-func (r *sourceReader) lastNearOffset(ref reference) int64 {
+func (r *sourceReader) lastNearOffset(ref sourceRecordRef) int64 {
 	last := ref.offset
 	for _, next := range r.unread {
 		if next.partition != ref.partition || next.offset-last > maxReadAheadGap {
@@ -155,9 +155,9 @@ func (r *sourceReader) lastNearOffset(ref reference) int64 {
 	return last
 }
 
-// checkRecordIdentity compares a record with all that its reference knows. Even under one topic id, an unclean leader
-// election can give an offset to another record.
-func (s *sourceTopic) checkRecordIdentity(ref reference, rec *kgo.Record) absence {
+// reasonRecordDiffersFromRef compares a record with all that its reference knows. Even under one topic id, an unclean
+// leader election can give an offset to another record.
+func (s *sourceTopic) reasonRecordDiffersFromRef(ref sourceRecordRef, rec *kgo.Record) absenceReason {
 	timestamp := rec.Timestamp.UnixMilli()
 	switch {
 	case ref.checksum != 0:

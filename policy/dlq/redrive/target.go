@@ -76,7 +76,7 @@ func (r *redriver) lookupTargetTopic(ctx context.Context, name string) (*targetT
 
 // checkTargetsStillExist returns an error if a target of a selection was deleted after it was looked up. The errors of
 // the producer do not tell if another topic has its name now.
-func (r *redriver) checkTargetsStillExist(ctx context.Context, sel *selection) error {
+func (r *redriver) checkTargetsStillExist(ctx context.Context, sel *replayBatch) error {
 	for name := range sel.counts.To {
 		now, err := r.client.Describe(ctx, name)
 		if IsTopicMissing(err) || (err == nil && codec.UUID(now.ID).String() != r.targets[name].id) {

@@ -17,7 +17,7 @@ import (
 const entryHead = frameHeaderSize + markerSize + timeSize
 
 // secret is the marker of the segments in tests.
-const secret = marker("\x00k7\x00\xff\x80m\x00")
+const secret = entryMarker("\x00k7\x00\xff\x80m\x00")
 
 // image returns a segment with these entries, and the offset of each.
 func image(texts ...string) (b []byte, starts []int) {

@@ -17,8 +17,8 @@ type position struct {
 }
 
 // isAfter reports whether the position is after the entry at an offset of the numbered segment.
-func (p position) isAfter(number uint64, offset int64) bool {
-	return number < p.number || (number == p.number && offset < p.offset)
+func (p position) isAfter(segmentNumber uint64, offset int64) bool {
+	return segmentNumber < p.number || (segmentNumber == p.number && offset < p.offset)
 }
 
 const (

@@ -87,7 +87,7 @@ func (q *Queue) rescanAndReportLoss(seg *segment) error {
 
 	first := q.firstUndeliveredOffset(seg)
 	readable := map[int64]bool{}
-	found, err := scanSegmentChecked(seg.file, min(info.Size(), seg.size), seg.marker, false,
+	found, err := scanSegmentOrFailOnReadError(seg.file, min(info.Size(), seg.size), seg.marker, false,
 		func(_ Entry, offset int64) {
 			if offset >= first {
 				readable[offset] = true

@@ -24,7 +24,7 @@ type Queue struct {
 	store  *Store
 	name   string
 	dir    string
-	marker marker // the marker for new segments
+	marker entryMarker // the marker for new segments
 
 	// filesMu is held while the queue's files are read or written. It is taken before mu.
 	filesMu       sync.Mutex
@@ -64,7 +64,7 @@ type batch struct {
 // Name returns the name of the queue.
 func (q *Queue) Name() string { return q.name }
 
-func (q *Queue) isSetAside() bool {
+func (q *Queue) hasSetAsideSuffix() bool {
 	return q.store.options.Aside != "" && strings.HasSuffix(q.name, q.store.options.Aside)
 }
 
@@ -124,13 +124,13 @@ func (q *Queue) Move(ctx context.Context, e Entry) error {
 func (q *Queue) enqueueAndAwaitSync(
 	ctx context.Context,
 	entries []io.WriterTo,
-	written func(),
+	onWritten func(),
 	appendedAt time.Time,
 	enforceLimits bool,
 ) error {
-	b, err := q.addToPendingBatch(entries, written, appendedAt, enforceLimits)
+	b, err := q.addToPendingBatch(entries, onWritten, appendedAt, enforceLimits)
 	if err != nil {
-		written()
+		onWritten()
 		return err
 	}
 	select {
@@ -144,7 +144,7 @@ func (q *Queue) enqueueAndAwaitSync(
 // addToPendingBatch adds entries to the next batch, and makes sure that it is written.
 func (q *Queue) addToPendingBatch(
 	entries []io.WriterTo,
-	written func(),
+	onWritten func(),
 	appendedAt time.Time,
 	enforceLimits bool,
 ) (*batch, error) {
@@ -181,7 +181,7 @@ func (q *Queue) addToPendingBatch(
 	b := q.pending
 	b.frames = append(b.frames, frames...)
 	b.size = b.size + size
-	b.onWritten = append(b.onWritten, written)
+	b.onWritten = append(b.onWritten, onWritten)
 	q.unwrittenCount += len(frames)
 
 	if !q.writerRunning {
@@ -369,10 +369,10 @@ func (q *Queue) accountWrittenBatch(seg *segment, b *batch) {
 }
 
 // completeBatch reports the result to the callers, and returns whether another batch is waiting.
-func (q *Queue) completeBatch(b *batch) (more bool) {
+func (q *Queue) completeBatch(b *batch) (hasNextBatch bool) {
 	q.mu.Lock()
 	q.writerRunning = q.pending != nil
-	more = q.writerRunning
+	hasNextBatch = q.writerRunning
 
 	if b.err != nil {
 		q.unwrittenCount -= len(b.frames)
@@ -388,7 +388,7 @@ func (q *Queue) completeBatch(b *batch) (more bool) {
 	}
 
 	close(b.done)
-	return more
+	return hasNextBatch
 }
 
 // totalSegmentBytes returns the total size of the segments without their file headers.

@@ -86,17 +86,18 @@ func (q *Queue) recoverSegment(name segmentName, from position, isLastSegment bo
 
 	var oldest time.Time
 	var largest int64
-	found, err := scanSegmentChecked(file, info.Size(), name.marker, isLastSegment, func(e Entry, offset int64) {
-		if from.isAfter(name.number, offset) {
-			return
-		}
-		if seg.waiting == 0 {
-			oldest = e.Time
-		}
-		seg.waiting++
-		largest = max(largest, int64(len(e.Data)))
-		q.store.attachLabel(&seg, offset, q.store.makeEntryLabel(Bytes(e.Data)))
-	})
+	found, err := scanSegmentOrFailOnReadError(file, info.Size(), name.marker, isLastSegment,
+		func(e Entry, offset int64) {
+			if from.isAfter(name.number, offset) {
+				return
+			}
+			if seg.waiting == 0 {
+				oldest = e.Time
+			}
+			seg.waiting++
+			largest = max(largest, int64(len(e.Data)))
+			q.store.attachLabel(&seg, offset, q.store.makeEntryLabel(Bytes(e.Data)))
+		})
 	if err != nil {
 		return errors.Join(err, file.Close())
 	}

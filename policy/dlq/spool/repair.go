@@ -72,7 +72,7 @@ func (s *Store) repairLocked() error {
 		q.rescanModifiedSegments()
 	}
 
-	err := s.restoreDisplacedFiles()
+	err := s.restoreRemovedOrReplacedFiles()
 	if err != nil {
 		err = fmt.Errorf("%w, and cannot be written again: %w", ErrDisplaced, err)
 		s.repairFailedAt = time.Now()
@@ -85,11 +85,11 @@ func (s *Store) repairLocked() error {
 	return err
 }
 
-// restoreDisplacedFiles writes again what was removed or replaced.
-func (s *Store) restoreDisplacedFiles() error {
+// restoreRemovedOrReplacedFiles writes again what was removed or replaced.
+func (s *Store) restoreRemovedOrReplacedFiles() error {
 	queues := s.Queues()
 	locked := s.Locked()
-	if locked && !s.mayHaveUnopenedQueues && !slices.ContainsFunc(queues, (*Queue).hasDisplacedFiles) {
+	if locked && !s.mayHaveUnopenedQueues && !slices.ContainsFunc(queues, (*Queue).hasExternallyChangedFiles) {
 		writeLayoutVersion(s.dir)
 		return nil
 	}
@@ -120,8 +120,8 @@ func (s *Store) restoreDisplacedFiles() error {
 
 // relockAndCheckDir checks that the store may use what is in its directory now, and locks the directory if it is not
 // locked.
-func (s *Store) relockAndCheckDir(locked bool) error {
-	if locked {
+func (s *Store) relockAndCheckDir(alreadyLocked bool) error {
+	if alreadyLocked {
 		return s.checkDirReclaimable()
 	}
 
@@ -173,8 +173,8 @@ func (q *Queue) wouldWriteSurviveRestart() bool {
 	return q.ownsPositionFile() && (q.file == nil || isFileAtPath(q.lastSegment().file, q.lastSegment().path(q.dir)))
 }
 
-// hasDisplacedFiles reports whether one of the queue's files is not as this process has left it.
-func (q *Queue) hasDisplacedFiles() bool {
+// hasExternallyChangedFiles reports whether one of the queue's files is not as this process has left it.
+func (q *Queue) hasExternallyChangedFiles() bool {
 	q.filesMu.Lock()
 	defer q.filesMu.Unlock()
 	if q.removed {
@@ -186,7 +186,7 @@ func (q *Queue) hasDisplacedFiles() bool {
 }
 
 // restoreFiles makes the queue's directory match the queue. It returns how many entries it has saved again.
-func (q *Queue) restoreFiles() (saved int, err error) {
+func (q *Queue) restoreFiles() (restoredEntries int, err error) {
 	q.filesMu.Lock()
 	defer q.filesMu.Unlock()
 
@@ -239,9 +239,9 @@ func (q *Queue) restoreFiles() (saved int, err error) {
 			continue
 		}
 		if err := q.rewriteSegmentFromOpenFile(seg); err != nil {
-			return saved, err
+			return restoredEntries, err
 		}
-		saved += seg.waiting
+		restoredEntries += seg.waiting
 	}
 
 	for _, name := range obsolete {
@@ -249,11 +249,11 @@ func (q *Queue) restoreFiles() (saved int, err error) {
 	}
 
 	if err := errors.Join(syncDir(q.dir), syncDir(q.store.dir)); err != nil {
-		return saved, err
+		return restoredEntries, err
 	}
 
 	q.needsRepair = false
-	return saved, nil
+	return restoredEntries, nil
 }
 
 // adoptForeignSegment appends a segment of another process to the queue.

@@ -14,19 +14,19 @@ import (
 // written.
 const minZeroFillBytes = 16
 
-// gap is a section of a segment that cannot be read.
-type gap struct{ from, to int64 }
+// damagedSection is a section of a segment that cannot be read.
+type damagedSection struct{ from, to int64 }
 
 // scanResult describes the content of a segment.
 type scanResult struct {
-	size int64 // end of the last entry; 0: even the file header is incomplete
-	gaps []gap // unreadable sections before the end
-	tail gap   // what follows the end; may be empty
-	torn bool  // the tail is only the result of an interrupted write
+	size int64            // end of the last entry; 0: even the file header is incomplete
+	gaps []damagedSection // unreadable sections before the end
+	tail damagedSection   // what follows the end; may be empty
+	torn bool             // the tail is only the result of an interrupted write
 }
 
 // damagedSections returns the damaged sections.
-func (s *scanResult) damagedSections() []gap {
+func (s *scanResult) damagedSections() []damagedSection {
 	if s.tail.from < s.tail.to && !s.torn {
 		return append(s.gaps[:len(s.gaps):len(s.gaps)], s.tail)
 	}
@@ -37,7 +37,7 @@ func (s *scanResult) damagedSections() []gap {
 // queue can have been written to when the process ended.
 func scanSegmentAtPath(
 	path string,
-	m marker,
+	m entryMarker,
 	isLastSegment bool,
 	each func(e Entry, offset int64),
 ) (found scanResult, err error) {
@@ -50,15 +50,15 @@ func scanSegmentAtPath(
 	if err != nil {
 		return found, err
 	}
-	return scanSegmentChecked(file, info.Size(), m, isLastSegment, each)
+	return scanSegmentOrFailOnReadError(file, info.Size(), m, isLastSegment, each)
 }
 
-// scanSegmentChecked is like scanSegmentAtPath, for the first size bytes of an open file. It fails if any read has
-// failed: bytes that were not read prove neither damage nor a torn write, and callers discard both.
-func scanSegmentChecked(
+// scanSegmentOrFailOnReadError is like scanSegmentAtPath, for the first size bytes of an open file. It fails if any
+// read has failed: bytes that were not read prove neither damage nor a torn write, and callers discard both.
+func scanSegmentOrFailOnReadError(
 	file io.ReaderAt,
 	size int64,
-	m marker,
+	m entryMarker,
 	isLastSegment bool,
 	each func(e Entry, offset int64),
 ) (scanResult, error) {
@@ -88,7 +88,7 @@ func (r *checkedReader) ReadAt(p []byte, offset int64) (int, error) {
 func scanSegment(
 	file io.ReaderAt,
 	size int64,
-	m marker,
+	m entryMarker,
 	isLastSegment bool,
 	each func(e Entry, offset int64),
 ) (found scanResult, err error) {
@@ -97,10 +97,10 @@ func scanSegment(
 	if !s.hasValidFileHeader() {
 		found.torn = s.isTornWrite(0)
 		if found.torn || size <= offset {
-			found.tail = gap{from: 0, to: size}
+			found.tail = damagedSection{from: 0, to: size}
 			return found, nil
 		}
-		found.gaps = []gap{{0, offset}}
+		found.gaps = []damagedSection{{0, offset}}
 	}
 
 	for {
@@ -115,20 +115,22 @@ func scanSegment(
 
 		to, others := s.findNextValidEntry(offset)
 		if to == 0 {
-			found.tail, found.torn = gap{from: offset, to: size}, isLastSegment && !others && s.isTornWrite(offset)
+			found.tail, found.torn = damagedSection{from: offset, to: size},
+				isLastSegment && !others && s.isTornWrite(offset)
 			return found, nil
 		}
 
-		found.gaps = append(found.gaps, gap{from: offset, to: to})
+		found.gaps = append(found.gaps, damagedSection{from: offset, to: to})
 		offset = to
 	}
 }
 
-// scanner searches a segment for entries. Its results count only if scanSegmentChecked has seen no read error.
+// scanner searches a segment for entries. Its results count only if scanSegmentOrFailOnReadError has seen no read
+// error.
 type scanner struct {
 	r      io.ReaderAt
 	size   int64
-	marker marker
+	marker entryMarker
 }
 
 // hasValidFileHeader reports whether the file header is valid.

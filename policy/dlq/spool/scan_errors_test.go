@@ -43,7 +43,7 @@ func TestReadErrorEndsTheScan(t *testing.T) {
 	} {
 		for failing := 1; ; failing++ {
 			disk := &flakyDisk{ReaderAt: bytes.NewReader(data), failing: failing}
-			found, err := scanSegmentChecked(disk, int64(len(data)), q.marker, true, func(Entry, int64) {})
+			found, err := scanSegmentOrFailOnReadError(disk, int64(len(data)), q.marker, true, func(Entry, int64) {})
 			if disk.reads < failing {
 				break
 			}

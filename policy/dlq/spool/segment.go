@@ -34,24 +34,24 @@ const (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// marker is the random text with which every entry of a segment begins. Whoever creates the data of entries does not
-// know it, so data can never be mistaken for an entry. It is part of the segment's file name, where damage to the
+// entryMarker is the random text with which every entry of a segment begins. Whoever creates the data of entries does
+// not know it, so data can never be mistaken for an entry. It is part of the segment's file name, where damage to the
 // content does not affect it. Segments of earlier versions have an empty marker.
-type marker string
+type entryMarker string
 
-func newMarker() marker {
+func newMarker() entryMarker {
 	var b [markerSize]byte
 	rand.Read(b[:]) // never fails
-	return marker(b[:])
+	return entryMarker(b[:])
 }
 
 // entryHeaderSize returns the number of bytes before the data of an entry.
-func (m marker) entryHeaderSize() int64 { return int64(frameHeaderSize + len(m) + timeSize) }
+func (m entryMarker) entryHeaderSize() int64 { return int64(frameHeaderSize + len(m) + timeSize) }
 
 // segmentName identifies a segment.
 type segmentName struct {
 	number uint64
-	marker marker
+	marker entryMarker
 }
 
 func (n segmentName) path(dir string) string {
@@ -71,20 +71,20 @@ func parseSegmentName(file string) (n segmentName, ok bool) {
 	validNumber := err == nil && len(digits) == nameDigits
 	validMarker := hexErr == nil && marked == (len(m) == markerSize)
 	ok = ok && validNumber && validMarker
-	return segmentName{number: number, marker: marker(m)}, ok
+	return segmentName{number: number, marker: entryMarker(m)}, ok
 }
 
 // segment is one file of a queue.
 type segment struct {
 	segmentName
-	file      *os.File     // for reading; it keeps the entries readable if the path is removed
-	knownInfo fs.FileInfo  // the file's state when its content was last known; nil if that could not be read
-	start     int64        // entries before this offset were delivered by another process
-	size      int64        // end of the last entry in the file, in bytes
-	gaps      []gap        // unreadable sections before that
-	damaged   bool         // there are gaps, or unreadable bytes after the end
-	waiting   int          // undelivered entries
-	labels    []entryLabel // labels of undelivered entries, in order; not every entry has one
+	file      *os.File         // for reading; it keeps the entries readable if the path is removed
+	knownInfo fs.FileInfo      // the file's state when its content was last known; nil if that could not be read
+	start     int64            // entries before this offset were delivered by another process
+	size      int64            // end of the last entry in the file, in bytes
+	gaps      []damagedSection // unreadable sections before that
+	damaged   bool             // there are gaps, or unreadable bytes after the end
+	waiting   int              // undelivered entries
+	labels    []entryLabel     // labels of undelivered entries, in order; not every entry has one
 }
 
 // recordFileInfo records that the content of the file is as the segment describes it.
@@ -154,7 +154,7 @@ type frame struct {
 }
 
 // newFrame creates a frame. It writes data once, to calculate the length and the checksum.
-func newFrame(m marker, appendedAt time.Time, data io.WriterTo) (frame, error) {
+func newFrame(m entryMarker, appendedAt time.Time, data io.WriterTo) (frame, error) {
 	f := frame{data: data}
 	copy(f.head[frameHeaderSize:], m)
 	binary.LittleEndian.PutUint64(f.head[frameHeaderSize+markerSize:], uint64(appendedAt.UnixMilli()))
@@ -193,7 +193,7 @@ func (b Bytes) WriteTo(w io.Writer) (int64, error) {
 // frameReader reads consecutive entries.
 type frameReader struct {
 	r         *bufio.Reader
-	marker    marker
+	marker    entryMarker
 	remaining int64 // bytes of the file that are not read yet
 	offset    int64 // where the next frame begins
 }
@@ -205,7 +205,7 @@ var (
 )
 
 // newFrameReader returns a reader that begins at an entry. size is the end of the readable part of the segment.
-func newFrameReader(r io.ReaderAt, m marker, offset, size int64) *frameReader {
+func newFrameReader(r io.ReaderAt, m entryMarker, offset, size int64) *frameReader {
 	return &frameReader{
 		r:         bufio.NewReaderSize(io.NewSectionReader(r, offset, size-offset), readBufferSize),
 		marker:    m,

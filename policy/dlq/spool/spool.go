@@ -277,7 +277,7 @@ func (s *Store) Waiting(name string) bool {
 // Aside returns the number of entries that were set aside, and their size in bytes.
 func (s *Store) Aside() (entries int, bytes int64) {
 	for _, q := range s.Queues() {
-		if !q.isSetAside() {
+		if !q.hasSetAsideSuffix() {
 			continue
 		}
 		q.mu.Lock()
@@ -291,7 +291,7 @@ func (s *Store) Aside() (entries int, bytes int64) {
 // not count for the age.
 func (s *Store) Size() (bytes int64, oldest time.Duration) {
 	for _, q := range s.Queues() {
-		if !q.isSetAside() {
+		if !q.hasSetAsideSuffix() {
 			oldest = max(oldest, q.Age())
 		}
 	}

@@ -450,7 +450,7 @@ func TestRead(t *testing.T) {
 }
 
 // appendFrame appends an entry in the format of a segment.
-func appendFrame(to []byte, m marker, text string) []byte {
+func appendFrame(to []byte, m entryMarker, text string) []byte {
 	b := bytes.NewBuffer(slices.Clone(to))
 	f, err := newFrame(m, time.Now(), Bytes(text))
 	if err = errors.Join(err, f.writeTo(b)); err != nil {

@@ -180,7 +180,7 @@ func (c *Controller) OnFetchResponse(f *Fetch, resp *FetchResponse) {
 		c.startOffsets.MarkOutdated(f.member.Principal, f.member.Group)
 	}
 
-	c.reportLimits(f, resp, records)
+	c.logAndCountLimits(f, resp, records)
 }
 
 // updatePace updates the pace of a tracked member.
@@ -212,8 +212,8 @@ func (c *Controller) logSlowStartAbandoned(m fetchlimit.Member) {
 		Msg("slow start ends for a member, because its batch size cannot rise above one record. Unless it works in bulk or renews its locks, its next batch may outlast the lock: add a rule with fit_lock")
 }
 
-// reportLimits logs the limits of a fetch, and counts each rule and each reason once.
-func (c *Controller) reportLimits(f *Fetch, resp *FetchResponse, records int64) {
+// logAndCountLimits logs the limits of a fetch, and counts each rule and each reason once.
+func (c *Controller) logAndCountLimits(f *Fetch, resp *FetchResponse, records int64) {
 	var counted []fetchlimit.Reason
 	for i, limit := range f.limits {
 		c.recordLimitIfActive(limit, f.member)

@@ -24,7 +24,7 @@ func (m *Merge) WithFetchErrors(all []FetchError) *Merge {
 
 	m.fetchErrors = &Merge{index: make(map[policy.PartitionID]int, len(all))}
 	for _, e := range all {
-		m.fetchErrors.addOverride(partitionOverride{
+		m.fetchErrors.addResultOverride(partitionResultOverride{
 			PartitionID:  e.Partition,
 			code:         e.Code,
 			addIfMissing: !e.Acknowledged,

@@ -21,14 +21,14 @@ type Merge struct {
 	carrier       policy.Carrier
 	topLevelError *policy.ReplyEdit // nil: the top-level error stays as it is
 	// first the partitions that the request acknowledges, in its order; then others that a policy has named
-	rows  []partitionOverride
+	rows  []partitionResultOverride
 	index map[policy.PartitionID]int // positions in rows
 
 	fetchErrors *Merge // its rows are errors of the fetch itself; may be nil
 }
 
-// partitionOverride is the result that the proxy sets for one partition.
-type partitionOverride struct {
+// partitionResultOverride is the result that the proxy sets for one partition.
+type partitionResultOverride struct {
 	policy.PartitionID
 	code         int16  // 0: the proxy changes nothing
 	message      []byte // nil: null
@@ -50,7 +50,7 @@ func NewMerge(d *policy.Decision, carrier policy.Carrier) *Merge {
 		settled := len(p.Pieces) > 0 && !slices.ContainsFunc(p.Pieces, func(piece policy.Piece) bool {
 			return !piece.AlreadySettled()
 		})
-		m.addOverride(partitionOverride{
+		m.addResultOverride(partitionResultOverride{
 			PartitionID:  policy.PartitionID{Topic: p.TopicID, Index: p.Index},
 			code:         code,
 			withheld:     code != 0,
@@ -67,7 +67,7 @@ func NewMerge(d *policy.Decision, carrier policy.Carrier) *Merge {
 
 		id := policy.PartitionID{Topic: e.TopicID, Index: e.Partition}
 		if _, ok := m.index[id]; !ok {
-			m.addOverride(partitionOverride{PartitionID: id})
+			m.addResultOverride(partitionResultOverride{PartitionID: id})
 		}
 
 		// the code for withheld acknowledgements comes first: it tells the client what the broker really knows
@@ -79,7 +79,7 @@ func NewMerge(d *policy.Decision, carrier policy.Carrier) *Merge {
 	return m
 }
 
-func (m *Merge) addOverride(override partitionOverride) {
+func (m *Merge) addResultOverride(override partitionResultOverride) {
 	m.index[override.PartitionID] = len(m.rows)
 	m.rows = append(m.rows, override)
 }
@@ -99,7 +99,8 @@ func (m *Merge) Size() int {
 	if m == nil {
 		return 0
 	}
-	return len(m.rows)*(int(unsafe.Sizeof(partitionOverride{}))+64) + m.fetchErrors.Size() // 64 for the entry in index
+	// 64 for the entry in index
+	return len(m.rows)*(int(unsafe.Sizeof(partitionResultOverride{}))+64) + m.fetchErrors.Size()
 }
 
 // Apply returns the response to send instead of frame, or nil to send the original. Apply does not change frame. A
@@ -139,25 +140,25 @@ func (m *Merge) Apply(frame []byte, bodyOffset int, version int16) ([]byte, erro
 
 // applyToShareFetch edits a decoded response, and reports whether anything changed. It never touches the records.
 func (m *Merge) applyToShareFetch(resp *codec.ShareFetchResponse) (changed bool) {
-	changed = mergeResponse(m, &resp.ErrorCode, &resp.ErrorMessage, &resp.Responses, fetchRows)
+	changed = applyOverridesToResponse(m, &resp.ErrorCode, &resp.ErrorMessage, &resp.Responses, fetchRows)
 	if m.fetchErrors != nil &&
-		mergeResponse(m.fetchErrors, &resp.ErrorCode, &resp.ErrorMessage, &resp.Responses, fetchErrorRows) {
+		applyOverridesToResponse(m.fetchErrors, &resp.ErrorCode, &resp.ErrorMessage, &resp.Responses, fetchErrorRows) {
 		return true
 	}
 	return changed
 }
 
 func (m *Merge) applyToShareAcknowledge(resp *codec.ShareAcknowledgeResponse) (changed bool) {
-	return mergeResponse(m, &resp.ErrorCode, &resp.ErrorMessage, &resp.Responses, ackRows)
+	return applyOverridesToResponse(m, &resp.ErrorCode, &resp.ErrorMessage, &resp.Responses, ackRows)
 }
 
-func mergeResponse[T codec.AckResultTopic | codec.FetchResultTopic, P codec.AckResult | codec.FetchResult](
+func applyOverridesToResponse[T codec.AckResultTopic | codec.FetchResultTopic, P codec.AckResult | codec.FetchResult](
 	m *Merge, code *int16, message *[]byte, topics *codec.Array[T], access rowAccessors[T, P],
 ) (changed bool) {
 	if *code != 0 { // the broker refused the whole request
 		return false
 	}
-	*topics, changed = mergeTopics(m, *topics, access)
+	*topics, changed = applyOverridesToTopics(m, *topics, access)
 	if m.topLevelError != nil {
 		*code, *message, changed = m.topLevelError.ErrorCode, errorMessageBytes(m.topLevelError), true
 	}

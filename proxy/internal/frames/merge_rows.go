@@ -33,8 +33,8 @@ var fetchRows = rowAccessors[codec.FetchResultTopic, codec.FetchResult]{
 	newRow: codec.NewFetchResult,
 }
 
-// mergeTopics puts the proxy's results into the topics of a response, and reports whether anything changed.
-func mergeTopics[T codec.AckResultTopic | codec.FetchResultTopic, P codec.AckResult | codec.FetchResult](
+// applyOverridesToTopics puts the proxy's results into the topics of a response, and reports whether anything changed.
+func applyOverridesToTopics[T codec.AckResultTopic | codec.FetchResultTopic, P codec.AckResult | codec.FetchResult](
 	m *Merge, in codec.Array[T], access rowAccessors[T, P],
 ) (codec.Array[T], bool) {
 	missing, applies := findMissingRows(m, in, access)
@@ -72,7 +72,7 @@ func mergeTopics[T codec.AckResultTopic | codec.FetchResultTopic, P codec.AckRes
 }
 
 func appendOverrideRows[T codec.AckResultTopic | codec.FetchResultTopic, P codec.AckResult | codec.FetchResult](
-	dst *codec.Array[P], list []*partitionOverride, access rowAccessors[T, P],
+	dst *codec.Array[P], list []*partitionResultOverride, access rowAccessors[T, P],
 ) {
 	for _, override := range list {
 		p := access.newRow(override.Index, override.code)
@@ -85,11 +85,11 @@ func appendOverrideRows[T codec.AckResultTopic | codec.FetchResultTopic, P codec
 // missingRows holds the results for which the broker's response has no row.
 type missingRows struct {
 	order []codec.UUID // topics, each listed once
-	rows  map[codec.UUID][]*partitionOverride
+	rows  map[codec.UUID][]*partitionResultOverride
 }
 
 // takeTopic returns the rows of a topic, and removes them.
-func (r *missingRows) takeTopic(topic codec.UUID) []*partitionOverride {
+func (r *missingRows) takeTopic(topic codec.UUID) []*partitionResultOverride {
 	list := r.rows[topic]
 	delete(r.rows, topic)
 	return list
@@ -117,7 +117,7 @@ func findMissingRows[T codec.AckResultTopic | codec.FetchResultTopic, P codec.Ac
 		needsRow := override.addIfMissing && (override.code != 0 || override.settled)
 		if needsRow && !seen[i] {
 			if missing.rows == nil {
-				missing.rows = map[codec.UUID][]*partitionOverride{}
+				missing.rows = map[codec.UUID][]*partitionResultOverride{}
 			}
 			if missing.rows[override.Topic] == nil {
 				missing.order = append(missing.order, override.Topic)

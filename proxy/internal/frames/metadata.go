@@ -17,7 +17,7 @@ import (
 // would take many times the size of the frame. Nothing is learned from a malformed response.
 func (response *Response) editMetadata(frame []byte, bodyOffset int) ([]byte, error) {
 	s := &metadataScanner{scanner: scanner{buf: frame, pos: bodyOffset}, version: response.Version}
-	s.skipSinceVersion(3, 4) // throttle time
+	s.skipBytesIfVersionAtLeast(3, 4) // throttle time
 	brokersStart := s.pos
 	brokers := s.readBrokers()
 	brokersEnd := s.pos
@@ -27,7 +27,7 @@ func (response *Response) editMetadata(frame []byte, bodyOffset int) ([]byte, er
 		clusterID = s.readNullableString()
 	}
 
-	s.skipSinceVersion(1, 4) // controller id
+	s.skipBytesIfVersionAtLeast(1, 4) // controller id
 	atTopics := *s
 	s.readTopics(func(codec.UUID, []byte) {})
 
@@ -120,7 +120,7 @@ func (s *metadataScanner) readBrokers() (all []metadataBroker) {
 }
 
 // readTopics calls named for each topic that has both an id and a name.
-func (s *metadataScanner) readTopics(named func(id codec.UUID, name []byte)) {
+func (s *metadataScanner) readTopics(onNamedTopic func(id codec.UUID, name []byte)) {
 	for n := s.readArrayLength(); n > 0 && s.err == nil; n-- {
 		s.skipBytes(2) // error code
 		name := s.readNullableString()
@@ -131,13 +131,13 @@ func (s *metadataScanner) readTopics(named func(id codec.UUID, name []byte)) {
 			id = s.readUUID()
 		}
 
-		s.skipSinceVersion(1, 1) // is internal
+		s.skipBytesIfVersionAtLeast(1, 1) // is internal
 		s.skipPartitions()
-		s.skipSinceVersion(8, 4) // authorized operations
+		s.skipBytesIfVersionAtLeast(8, 4) // authorized operations
 		s.skipTaggedFields()
 
 		if name != nil && id != (codec.UUID{}) {
-			named(id, name)
+			onNamedTopic(id, name)
 		}
 	}
 }
@@ -145,7 +145,7 @@ func (s *metadataScanner) readTopics(named func(id codec.UUID, name []byte)) {
 func (s *metadataScanner) skipPartitions() {
 	for n := s.readArrayLength(); n > 0 && s.err == nil; n-- {
 		s.skipBytes(2 + 4 + 4)               // error code, index, leader
-		s.skipSinceVersion(7, 4)             // leader epoch
+		s.skipBytesIfVersionAtLeast(7, 4)    // leader epoch
 		s.skipBytes(4 * s.readArrayLength()) // replicas
 		s.skipBytes(4 * s.readArrayLength()) // in-sync replicas
 		if s.version >= 5 {
@@ -158,16 +158,16 @@ func (s *metadataScanner) skipPartitions() {
 // readToEnd reads what follows the topics. Further bytes are an error, because they might contain a broker's address.
 func (s *metadataScanner) readToEnd() error {
 	if s.version <= 10 {
-		s.skipSinceVersion(8, 4) // authorized operations
+		s.skipBytesIfVersionAtLeast(8, 4) // authorized operations
 	}
-	s.skipSinceVersion(13, 2) // error code
+	s.skipBytesIfVersionAtLeast(13, 2) // error code
 	s.skipTaggedFields()
 	s.failUnless(s.remainingBytes() == 0, "bytes follow the last field")
 	return s.err
 }
 
-// skipSinceVersion skips a field of a fixed size that a version has added.
-func (s *metadataScanner) skipSinceVersion(version int16, size int) {
+// skipBytesIfVersionAtLeast skips a field of a fixed size that a version has added.
+func (s *metadataScanner) skipBytesIfVersionAtLeast(version int16, size int) {
 	if s.version >= version {
 		s.skipBytes(size)
 	}

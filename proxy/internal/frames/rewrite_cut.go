@@ -55,12 +55,12 @@ func (s *batchSplitter) splitBatches(
 
 // rewriteBatch writes what is left of b (nil: none). next is where the following batch begins. If that is also b's last
 // offset, the offset belongs to the following batch: brokers apply the later type, and the decision is about that one.
-func (s *batchSplitter) rewriteBatch(b *codec.AckBatch, next int64) error {
+func (s *batchSplitter) rewriteBatch(b *codec.AckBatch, nextBatchFirstOffset int64) error {
 	if b == nil {
 		return nil
 	}
 
-	if b.LastOffset == next {
+	if b.LastOffset == nextBatchFirstOffset {
 		if b.FirstOffset == b.LastOffset {
 			return nil
 		}

@@ -29,16 +29,17 @@ type scanner struct {
 // remainingBytes returns how many bytes of the frame are left.
 func (s *scanner) remainingBytes() int { return len(s.buf) - s.pos + s.unbuffered }
 
-// advanceWindow skips n bytes from s.pos, and makes at least want further bytes visible.
-func (s *scanner) advanceWindow(n, want int) {
-	ahead := s.remainingBytes() - n
+// advanceWindow skips skipCount bytes from s.pos, and makes at least want further bytes visible.
+func (s *scanner) advanceWindow(skipCount, minVisibleBytes int) {
+	ahead := s.remainingBytes() - skipCount
 	switch {
-	case want > ahead:
-		s.err = fmt.Errorf("%w: %d bytes wanted, %d left in the frame", ErrBadFrame, n+want, n+ahead)
+	case minVisibleBytes > ahead:
+		s.err = fmt.Errorf("%w: %d bytes wanted, %d left in the frame",
+			ErrBadFrame, skipCount+minVisibleBytes, skipCount+ahead)
 	case s.window == nil:
 		s.err = errNeedMoreBytes
 	default:
-		s.buf, s.err = s.window(s.pos+n, want)
+		s.buf, s.err = s.window(s.pos+skipCount, minVisibleBytes)
 		s.pos = 0
 		s.unbuffered = ahead - len(s.buf)
 	}
@@ -169,7 +170,7 @@ func (s *scanner) readBytesIfBuffered(n int) []byte {
 // readTaggedFields reads a section of tagged fields. known is called with each tag and its size, and returns true if it
 // has read the field. It must then have read all of it, because readers disagree on where the next field begins
 // otherwise.
-func (s *scanner) readTaggedFields(known func(tag, size int) bool) {
+func (s *scanner) readTaggedFields(readKnownTag func(tag, size int) bool) {
 	if s.err == nil && s.pos < len(s.buf) && s.buf[s.pos] == 0 {
 		s.pos++
 		return
@@ -180,7 +181,7 @@ func (s *scanner) readTaggedFields(known func(tag, size int) bool) {
 		size := s.readUvarint()
 		left := s.remainingBytes()
 
-		if known == nil || s.err != nil || !known(tag, size) {
+		if readKnownTag == nil || s.err != nil || !readKnownTag(tag, size) {
 			s.skipBytes(size)
 		}
 		if s.err == nil && left-s.remainingBytes() != size {
@@ -209,12 +210,12 @@ func (s *scanner) readTagCount() int {
 func (s *scanner) forEachElement(element func()) { s.forEachElementWithTags(nil, element) }
 
 // forEachElementWithTags is forEachElement for structures with known tagged fields.
-func (s *scanner) forEachElementWithTags(known func(tag, size int) bool, element func()) {
+func (s *scanner) forEachElementWithTags(readKnownTag func(tag, size int) bool, element func()) {
 	for range s.readCompactArrayLen() {
 		if s.err != nil {
 			return
 		}
 		element()
-		s.readTaggedFields(known)
+		s.readTaggedFields(readKnownTag)
 	}
 }

@@ -23,12 +23,12 @@ func (response *Response) readCurrentLeader(s *scanner) {
 }
 
 // leaderTagReader returns a function that reads the current leader from the tagged field with this number.
-func (response *Response) leaderTagReader(s *scanner, number int) func(tag, size int) bool {
+func (response *Response) leaderTagReader(s *scanner, leaderTag int) func(tag, size int) bool {
 	return func(tag, _ int) bool {
-		if tag == number {
+		if tag == leaderTag {
 			response.readCurrentLeader(s)
 		}
-		return tag == number
+		return tag == leaderTag
 	}
 }
 
@@ -137,17 +137,21 @@ func (response *Response) scanShareFetch(s *scanner) {
 }
 
 // readAcquiredRanges reads the acquired ranges of a partition, and reports whether it has begun a delivery.
-func (response *Response) readAcquiredRanges(s *scanner, partition policy.PartitionID, records []byte) (begun bool) {
+func (response *Response) readAcquiredRanges(
+	s *scanner,
+	partition policy.PartitionID,
+	records []byte,
+) (deliveryBegun bool) {
 	s.forEachElement(func() {
 		r := leases.Range{First: s.readInt64(), Last: s.readInt64(), Count: s.readInt16()}
 		if response.Delivered == nil {
 			return
 		}
-		if !begun {
+		if !deliveryBegun {
 			response.Delivered.BeginPartition(partition, records)
-			begun = true
+			deliveryBegun = true
 		}
 		response.Delivered.AddRange(r)
 	})
-	return begun
+	return deliveryBegun
 }

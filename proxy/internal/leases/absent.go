@@ -22,9 +22,9 @@ const (
 	minIdle = 500 * time.Millisecond
 )
 
-// absence is a member whose connection has closed with unacknowledged records, and that has neither fetched since, nor
-// acknowledged them all. It may still work on them.
-type absence struct {
+// absentMember is a member whose connection has closed with unacknowledged records, and that has neither fetched since,
+// nor acknowledged them all. It may still work on them.
+type absentMember struct {
 	topic           codec.UUID
 	since           time.Time // the close, or its latest acknowledgement
 	lastHeartbeatAt time.Time // the latest; zero: none since
@@ -35,13 +35,13 @@ type absence struct {
 	excused bool
 }
 
-// absenceTracker has the absent members, by principal. Its lock is taken last.
-type absenceTracker struct {
+// absentMemberTracker has the absent members, by principal. Its lock is taken last.
+type absentMemberTracker struct {
 	added           atomic.Uint64 // counts the absences, so that a member looks for its own only if there is a new one
 	needsHeartbeats atomic.Bool
 
 	mu          sync.Mutex
-	byPrincipal map[string]map[memberKey]absence
+	byPrincipal map[string]map[memberKey]absentMember
 }
 
 // recordMemberAbsence records the member as absent if its connection has closed with work outstanding in this
@@ -49,7 +49,7 @@ type absenceTracker struct {
 func (leases *partitionLeases) recordMemberAbsence(notClosedByClient bool) {
 	t := leases.member.connection.tracker
 	now := t.now()
-	entry := absence{topic: leases.partition.Topic, since: now}
+	entry := absentMember{topic: leases.partition.Topic, since: now}
 	hangs := leases.firstExpiredAt.After(leases.member.lastAckAt)
 	for i := range leases.spans {
 		if s := &leases.spans[i]; !s.refused {
@@ -69,13 +69,13 @@ func (leases *partitionLeases) recordMemberAbsence(notClosedByClient bool) {
 	t.absent.addAbsence(leases.owner.name, leases.member.memberKey, entry)
 }
 
-func (a *absenceTracker) addAbsence(principal string, member memberKey, entry absence) {
+func (a *absentMemberTracker) addAbsence(principal string, member memberKey, entry absentMember) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 
 	members := a.byPrincipal[principal]
 	if members == nil {
-		members = map[memberKey]absence{}
+		members = map[memberKey]absentMember{}
 		a.byPrincipal[principal] = members
 	}
 
@@ -144,13 +144,13 @@ func (t *Tracker) RecordHeartbeat(principal, group, member string) {
 }
 
 // dropDepartedMembers forgets the members that have left their group.
-func (a *absenceTracker) dropDepartedMembers(now time.Time) {
+func (a *absentMemberTracker) dropDepartedMembers(now time.Time) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 
 	followed := false
 	for principal, members := range a.byPrincipal {
-		maps.DeleteFunc(members, func(_ memberKey, found absence) bool {
+		maps.DeleteFunc(members, func(_ memberKey, found absentMember) bool {
 			hasLeft := now.Sub(found.since) > sessionTimeout && now.Sub(found.lastHeartbeatAt) > sessionTimeout
 			followed = followed || (!hasLeft && !found.excused)
 			return hasLeft
@@ -164,7 +164,7 @@ func (a *absenceTracker) dropDepartedMembers(now time.Time) {
 }
 
 // agesByPrincipal returns an age for each absent member that has sent a heartbeat, by principal.
-func (a *absenceTracker) agesByPrincipal(now time.Time) map[string][]Age {
+func (a *absentMemberTracker) agesByPrincipal(now time.Time) map[string][]Age {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 
@@ -185,7 +185,7 @@ func (a *absenceTracker) agesByPrincipal(now time.Time) map[string][]Age {
 }
 
 // clientIDs returns the client ids of all absent members.
-func (a *absenceTracker) clientIDs() map[memberKey]string {
+func (a *absentMemberTracker) clientIDs() map[memberKey]string {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	ids := map[memberKey]string{}

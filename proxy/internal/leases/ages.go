@@ -48,7 +48,7 @@ func (t *Tracker) Ages() []Age {
 }
 
 // agesForOwner returns the ages of one owner.
-func (t *Tracker) agesForOwner(o *owner) []Age {
+func (t *Tracker) agesForOwner(o *leaseOwner) []Age {
 	type key struct {
 		group string
 		topic codec.UUID

@@ -149,13 +149,13 @@ func (t *Tracker) connectionsOfMember(member memberKey) []*Connection {
 
 // updateConnIndex records whether the member holds anything over its connection. The caller holds the connection's
 // lock.
-func (m *Member) updateConnIndex(holds bool) {
+func (m *Member) updateConnIndex(holdsLeases bool) {
 	t := m.connection.tracker
 	t.mu.Lock()
 	defer t.mu.Unlock()
 
 	list := slices.DeleteFunc(t.connections[m.memberKey], func(c *Connection) bool { return c == m.connection })
-	if holds {
+	if holdsLeases {
 		list = append(list, m.connection)
 	}
 
@@ -177,7 +177,7 @@ func (c *Connection) End(reason policy.LapseReason, hasSessionElsewhere func(pri
 			return
 		}
 		leases.recordMemberAbsence(reason != policy.ConnectionClosed)
-		leases.markLapsed(reason, func(s *span) bool { return !s.lapsed })
+		leases.markLapsed(reason, func(s *leaseSpan) bool { return !s.lapsed })
 		leases.removeFromTracker()
 	})
 

@@ -46,7 +46,7 @@ func (t *Tracker) evictToLimits() {
 	}
 }
 
-func (t *Tracker) findHeaviestOwner(weight func(*usage) int64) (heaviest *owner) {
+func (t *Tracker) findHeaviestOwner(weight func(*usage) int64) (heaviest *leaseOwner) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, o := range t.owners {
@@ -60,7 +60,7 @@ func (t *Tracker) findHeaviestOwner(weight func(*usage) int64) (heaviest *owner)
 // evictOldest takes the oldest candidate from a list of an owner, and removes it unless it was used since. collect
 // fills an empty list. The result is false if the owner has no candidates any more.
 func (t *Tracker) evictOldest(
-	o *owner,
+	o *leaseOwner,
 	list *[]evictionCandidate,
 	collect func([]evictionCandidate, *partitionLeases) []evictionCandidate,
 ) bool {

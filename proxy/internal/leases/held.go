@@ -84,7 +84,7 @@ func (m *Member) HoldsRecords() bool {
 
 func (m *Member) holdsRecordsAt(now time.Time) bool {
 	for _, leases := range m.partitions {
-		if slices.ContainsFunc(leases.spans, func(s span) bool { return s.isLockedAt(now) }) {
+		if slices.ContainsFunc(leases.spans, func(s leaseSpan) bool { return s.isLockedAt(now) }) {
 			return true
 		}
 	}
@@ -92,6 +92,6 @@ func (m *Member) holdsRecordsAt(now time.Time) bool {
 }
 
 // isLockedAt reports whether the broker still locks the span for its member.
-func (s *span) isLockedAt(now time.Time) bool {
+func (s *leaseSpan) isLockedAt(now time.Time) bool {
 	return !s.lapsed && (s.lockedUntil.IsZero() || now.Before(s.lockedUntil))
 }

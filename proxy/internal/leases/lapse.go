@@ -26,9 +26,9 @@ func (t *Tracker) Sweep() {
 // sweepExpired does the work of Sweep for one partition, and sets the time of its next sweep.
 func (leases *partitionLeases) sweepExpired(now time.Time) {
 	leases.recordLockExpiry(now)
-	leases.markLapsed(policy.LockExpired, func(s *span) bool { return s.isDueToLapse(now) })
+	leases.markLapsed(policy.LockExpired, func(s *leaseSpan) bool { return s.isDueToLapse(now) })
 	leases.nextSweepAt = time.Time{}
-	var current []span
+	var current []leaseSpan
 	for _, s := range leases.spans {
 		if !s.isPastRetention(now) {
 			current = append(current, s)
@@ -39,7 +39,7 @@ func (leases *partitionLeases) sweepExpired(now time.Time) {
 }
 
 // markLapsed marks the selected spans of a partition as lapsed, and queues the report to the observers.
-func (leases *partitionLeases) markLapsed(reason policy.LapseReason, selects func(*span) bool) {
+func (leases *partitionLeases) markLapsed(reason policy.LapseReason, selects func(*leaseSpan) bool) {
 	var ended, void []policy.Acquisition
 	for i := range leases.spans {
 		if s := &leases.spans[i]; selects(s) {
@@ -73,9 +73,9 @@ func (leases *partitionLeases) queueLapseReport(reason policy.LapseReason, ended
 	}
 }
 
-// reportRedelivered finds leases that must have ended unnoticed, because their offsets are delivered again. delivered
-// has the new spans, which replace the old ones.
-func (leases *partitionLeases) reportRedelivered(delivered []span) {
+// reportLapsesOfRedelivered finds leases that must have ended unnoticed, because their offsets are delivered again.
+// delivered has the new spans, which replace the old ones.
+func (leases *partitionLeases) reportLapsesOfRedelivered(delivered []leaseSpan) {
 	// nearly always the case
 	if n := len(leases.spans); leases.member.connection.tracker.onLapse == nil || n == 0 ||
 		leases.spans[n-1].last < delivered[0].first {
@@ -86,7 +86,7 @@ func (leases *partitionLeases) reportRedelivered(delivered []span) {
 	}
 
 	var ended []policy.Acquisition
-	splitAndEditSpans(nil, leases.spans, spansToRanges(delivered), func(s *span, _ offsetRange) bool {
+	splitAndEditSpans(nil, leases.spans, spansToRanges(delivered), func(s *leaseSpan, _ offsetRange) bool {
 		if !s.lapsed {
 			ended = append(ended, s.toAcquisition())
 		}
@@ -96,13 +96,13 @@ func (leases *partitionLeases) reportRedelivered(delivered []span) {
 }
 
 // isDueToLapse reports whether it is time to report the end of the span's lock.
-func (s *span) isDueToLapse(now time.Time) bool {
+func (s *leaseSpan) isDueToLapse(now time.Time) bool {
 	return !s.lapsed && !s.lockedUntil.IsZero() && now.Sub(s.lockedUntil) >= lapseGracePeriod
 }
 
 // nextSweepTime returns when a span lapses. For a span that has lapsed, it returns when to forget it. Zero means that
 // the end of the lock is unknown.
-func (s *span) nextSweepTime() time.Time {
+func (s *leaseSpan) nextSweepTime() time.Time {
 	switch {
 	case s.lockedUntil.IsZero():
 		return time.Time{}

@@ -27,8 +27,8 @@ type sharePartition struct {
 	memberLeases []*partitionLeases
 }
 
-// joinSharePartition adds a member's new partition to its share partition. The caller holds t.mu.
-func (t *Tracker) joinSharePartition(leases *partitionLeases) {
+// addToSharePartitionIndex adds a member's new partition to its share partition. The caller holds t.mu.
+func (t *Tracker) addToSharePartitionIndex(leases *partitionLeases) {
 	key := shareKey{group: leases.member.group, partition: leases.partition}
 	p := t.shared[key]
 	if p == nil {
@@ -42,8 +42,8 @@ func (t *Tracker) joinSharePartition(leases *partitionLeases) {
 	p.memberLeases = append(p.memberLeases, leases)
 }
 
-// leaveSharePartition undoes joinSharePartition. The caller holds t.mu.
-func (t *Tracker) leaveSharePartition(leases *partitionLeases) {
+// removeFromSharePartitionIndex undoes addToSharePartitionIndex. The caller holds t.mu.
+func (t *Tracker) removeFromSharePartitionIndex(leases *partitionLeases) {
 	p := leases.shared
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -56,7 +56,7 @@ func (t *Tracker) leaveSharePartition(leases *partitionLeases) {
 // leaderEvidence is a delivery that may prove other leases to be from an earlier leader: all of them if another broker
 // delivers now, and otherwise those whose delivery count it repeats. The same broker can be elected again.
 type leaderEvidence struct {
-	delivered   []span
+	delivered   []leaseSpan
 	deliveredAt time.Time
 	broker      int32
 	moved       bool
@@ -65,15 +65,15 @@ type leaderEvidence struct {
 // recordDeliveringBroker records the broker of a delivery. mayVoid is false if the delivery can void no lease, as
 // nearly always.
 func (p *sharePartition) recordDeliveringBroker(
-	delivered []span,
+	delivered []leaseSpan,
 	result *FetchResult,
-) (evidence leaderEvidence, mayVoid bool) {
+) (evidence leaderEvidence, mayVoidLeases bool) {
 	evidence = leaderEvidence{delivered: delivered, deliveredAt: result.At, broker: clientBrokerID(result.Client)}
 	if evidence.broker >= 0 && p.leader.Load() != evidence.broker {
 		before := p.leader.Swap(evidence.broker)
 		evidence.moved = before >= 0 && before != evidence.broker
 	}
-	return evidence, evidence.moved || slices.ContainsFunc(delivered, func(s span) bool {
+	return evidence, evidence.moved || slices.ContainsFunc(delivered, func(s leaseSpan) bool {
 		return s.deliveryCount >= policy.MinDeliveryLimit
 	})
 }
@@ -116,7 +116,7 @@ func (e *leaderEvidence) voidStaleLeasesOfOthers(leases *partitionLeases) {
 }
 
 // isRedeliveredWithSameCount reports whether a part of s is delivered again with the same count.
-func isRedeliveredWithSameCount(delivered []span, s *span) bool {
+func isRedeliveredWithSameCount(delivered []leaseSpan, s *leaseSpan) bool {
 	i := firstSpanAtOrAfter(delivered, s.first)
 	return i < len(delivered) && delivered[i].first <= s.last && delivered[i].deliveryCount == s.deliveryCount
 }

@@ -22,7 +22,8 @@ type Member struct {
 	lastAckAt  time.Time        // when it last acknowledged anything, or closed its session
 	client     *policy.Client   // the client that got the latest delivery
 
-	absencesSeen uint64       // absenceTracker.added, when it last ended its own absence; only RecordRequest uses it
+	// absentMemberTracker.added, when it last ended its own absence; only RecordRequest uses it
+	absencesSeen uint64
 	cachedHolder cachedHolder // only Holder uses it
 
 	servedBy atomic.Pointer[Connection] // the latest other connection that has carried a request for it
@@ -48,8 +49,8 @@ type FetchResult struct {
 	Lock       time.Duration
 	WarmUp     bool // the fetch has opened a session without waiting, so a library may give its records back unseen
 	Partitions []Delivery
-	ranges     []Range // the ranges of all partitions
-	spans      []span  // working memory of RecordDeliveries
+	ranges     []Range     // the ranges of all partitions
+	spans      []leaseSpan // working memory of RecordDeliveries
 }
 
 // Delivery is what a response delivers from one partition.
@@ -117,7 +118,7 @@ func (f *FetchResult) CountRecords() (n int64) {
 
 // RecordDeliveries records what a response delivers.
 func (m *Member) RecordDeliveries(result *FetchResult) {
-	template := span{acquiredAt: result.At, lockDuration: result.Lock}
+	template := leaseSpan{acquiredAt: result.At, lockDuration: result.Lock}
 	if result.Lock > 0 {
 		template.lockedUntil = result.At.Add(result.Lock)
 	}
@@ -132,7 +133,7 @@ func (m *Member) RecordDeliveries(result *FetchResult) {
 			continue
 		}
 
-		markDenseSpans(spans, d.Records)
+		markSpansWithoutOffsetGaps(spans, d.Records)
 		var cached *recordBlob
 		if t.KeepsRecords() {
 			// done without the lock, because it copies the records
@@ -147,7 +148,7 @@ func (m *Member) RecordDeliveries(result *FetchResult) {
 // recordPartitionDelivery records what is delivered from one partition. cached has its records, or is nil.
 func (m *Member) recordPartitionDelivery(
 	partition policy.PartitionID,
-	spans []span,
+	spans []leaseSpan,
 	cached *recordBlob,
 	result *FetchResult,
 ) {
@@ -160,7 +161,7 @@ func (m *Member) recordPartitionDelivery(
 		c.tracker.registerBlob(cached, leases)
 	}
 
-	leases.reportRedelivered(spans)
+	leases.reportLapsesOfRedelivered(spans)
 	leases.clearSettledIfRedelivered(spans)
 	evidence, mayVoid := leases.shared.recordDeliveringBroker(spans, result)
 	if mayVoid {

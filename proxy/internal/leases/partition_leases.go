@@ -11,30 +11,30 @@ import (
 // callers of its methods hold that lock.
 type partitionLeases struct {
 	member      *Member
-	owner       *owner
+	owner       *leaseOwner
 	shared      *sharePartition
 	client      *policy.Client // the client that got the latest delivery
 	partition   policy.PartitionID
-	spans       []span    // sorted, without overlaps
-	nextSweepAt time.Time // when Sweep must look next; zero: no lock's end is known
+	spans       []leaseSpan // sorted, without overlaps
+	nextSweepAt time.Time   // when Sweep must look next; zero: no lock's end is known
 	// when the first lock ended since the member's latest acknowledgement, or an earlier lock's end
 	firstExpiredAt time.Time
 	pendingAcks    int    // unanswered requests that acknowledge some of its offsets
 	mark           uint64 // number of the last call that marked it
 	heldIndex      int    // its index in the result of Held
 	highestOffset  int64  // the highest offset that was delivered
-	lastUse        uint64 // number of the latest delivery, from owner.uses
+	lastUse        uint64 // number of the latest delivery, from leaseOwner.uses
 	removed        bool
 
 	leftSessionAt time.Time // when the member last took the partition out of its share session, or just after a warm-up
 
 	settled []policy.Piece // see settled_early.go; sorted, and without overlaps with each other or with spans
 
-	spanMemory [1]span // enough for a member that acknowledges all of a response before the next
+	spanMemory [1]leaseSpan // enough for a member that acknowledges all of a response before the next
 }
 
 // scratch is working memory for changing the spans of a partition. It is pooled, so that a connection keeps none.
-type scratch struct{ spans []span }
+type scratch struct{ spans []leaseSpan }
 
 var scratchPool = sync.Pool{New: func() any { return new(scratch) }}
 
@@ -54,7 +54,7 @@ func (leases *partitionLeases) removeFromTracker() {
 }
 
 // replaceSpans sets the spans, and updates all counts. It moves the spans, so that they no longer refer to records.
-func (leases *partitionLeases) replaceSpans(spans []span) {
+func (leases *partitionLeases) replaceSpans(spans []leaseSpan) {
 	t := leases.member.connection.tracker
 	for i := range spans {
 		if b := spans[i].records; b != nil {
@@ -84,7 +84,7 @@ func (leases *partitionLeases) replaceSpans(spans []span) {
 }
 
 // addSpans adds delivered spans, which replace older ones with the same offsets.
-func (leases *partitionLeases) addSpans(delivered []span) {
+func (leases *partitionLeases) addSpans(delivered []leaseSpan) {
 	s := scratchPool.Get().(*scratch)
 	defer scratchPool.Put(s)
 	s.spans = overlaySpans(s.spans[:0], leases.spans, delivered)
@@ -98,7 +98,10 @@ const inlineRanges = 16
 
 // editForwardedSpans calls edit for each part of a span that lies in a forwarded piece. If edit returns false, the part
 // is removed. Other spans stay. pieces must be sorted and must not overlap.
-func (leases *partitionLeases) editForwardedSpans(pieces []policy.Piece, edit func(*span, offsetRange) (stays bool)) {
+func (leases *partitionLeases) editForwardedSpans(
+	pieces []policy.Piece,
+	edit func(*leaseSpan, offsetRange) (stays bool),
+) {
 	var memory [inlineRanges]offsetRange
 	forwarded := memory[:0]
 	for i := range pieces {
@@ -110,7 +113,10 @@ func (leases *partitionLeases) editForwardedSpans(pieces []policy.Piece, edit fu
 }
 
 // editSpansInRanges is editForwardedSpans for ranges of offsets.
-func (leases *partitionLeases) editSpansInRanges(ranges []offsetRange, edit func(*span, offsetRange) (stays bool)) {
+func (leases *partitionLeases) editSpansInRanges(
+	ranges []offsetRange,
+	edit func(*leaseSpan, offsetRange) (stays bool),
+) {
 	if len(leases.spans) == 0 {
 		return
 	}

@@ -19,15 +19,15 @@ type recordBlob struct {
 	size        int64
 	spanRefs    int // how many of the tracker's spans refer to it
 	readers     int
-	owner       *owner
-	lastUse     uint64 // number of its latest use, from owner.uses
+	owner       *leaseOwner
+	lastUse     uint64 // number of its latest use, from leaseOwner.uses
 }
 
 const blobOverhead = 256 // bytes
 
 // copyBatchesForSpans copies the batches that contain the spans, and makes the spans refer to the copy. It returns nil
 // if the batches are too large.
-func copyBatchesForSpans(spans []span, records []byte, maxBytes int64) *recordBlob {
+func copyBatchesForSpans(spans []leaseSpan, records []byte, maxBytes int64) *recordBlob {
 	if maxBytes <= 0 || len(records) == 0 || int64(len(records)) > maxBytes {
 		return nil
 	}
@@ -47,7 +47,11 @@ func copyBatchesForSpans(spans []span, records []byte, maxBytes int64) *recordBl
 	}
 
 	memory.bytes = kept
-	b := &recordBlob{block: memory, coveredUpTo: batch.ReadableEndOffset(records), size: int64(cap(kept)) + blobOverhead}
+	b := &recordBlob{
+		block:       memory,
+		coveredUpTo: batch.ReadableEndOffset(records),
+		size:        int64(cap(kept)) + blobOverhead,
+	}
 	if b.size > maxBytes {
 		return nil
 	}

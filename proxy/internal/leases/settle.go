@@ -63,7 +63,7 @@ func (m *Member) Settle(o *policy.Outcome) {
 		c.yieldLockPeriodically(i + 1)
 		leases := m.findPartition(policy.PartitionID{Topic: d.TopicID, Index: d.Index})
 		if leases != nil && leases.mark == mark {
-			leases.recordSettledRenews(d.Pieces, r.Received)
+			leases.rememberRenewsAppliedAsOtherType(d.Pieces, r.Received)
 			leases.applyAcceptedAcks(d.Pieces, r.Received, lockDuration)
 		} else if leases != nil {
 			leases.markRefusedAcks(d.Pieces, r.Received)
@@ -74,7 +74,7 @@ func (m *Member) Settle(o *policy.Outcome) {
 // markRefusedAcks records the acknowledgements that the broker has refused after their locks. The leases stay, for a
 // dead letter.
 func (leases *partitionLeases) markRefusedAcks(pieces []policy.Piece, receivedAt time.Time) {
-	leases.editForwardedSpans(pieces, func(s *span, ack offsetRange) bool {
+	leases.editForwardedSpans(pieces, func(s *leaseSpan, ack offsetRange) bool {
 		s.refused = s.refused || (ack.ackType != policy.Renew && !s.isLockedAt(receivedAt))
 		return true
 	})
@@ -148,7 +148,7 @@ func (leases *partitionLeases) applyAcceptedAcks(
 		}
 	}
 
-	leases.editSpansInRanges(ranges, func(p *span, ack offsetRange) bool {
+	leases.editSpansInRanges(ranges, func(p *leaseSpan, ack offsetRange) bool {
 		if p.acquiredAt.After(receivedAt) {
 			return true
 		}
@@ -172,7 +172,7 @@ func (m *Member) RecordForwarded(d *policy.Decision) {
 		p := &d.Partitions[i]
 		c.yieldLockPeriodically(i + 1)
 		if leases := m.findPartition(policy.PartitionID{Topic: p.TopicID, Index: p.Index}); leases != nil {
-			leases.editForwardedSpans(p.Pieces, func(s *span, ack offsetRange) bool {
+			leases.editForwardedSpans(p.Pieces, func(s *leaseSpan, ack offsetRange) bool {
 				s.forwardedAckType = ack.ackType
 				return true
 			})
@@ -207,14 +207,14 @@ func (m *Member) releaseLeasesBefore(reason policy.LapseReason, before time.Time
 	m.lastAckAt = m.connection.tracker.now()
 	all := []policy.Piece{{First: 0, Last: 1<<63 - 1}}
 	for _, leases := range m.partitions {
-		leases.markLapsed(reason, func(s *span) bool { return !s.lapsed && !s.acquiredAt.After(before) })
-		leases.editForwardedSpans(all, func(p *span, _ offsetRange) bool { return p.acquiredAt.After(before) })
+		leases.markLapsed(reason, func(s *leaseSpan) bool { return !s.lapsed && !s.acquiredAt.After(before) })
+		leases.editForwardedSpans(all, func(p *leaseSpan, _ offsetRange) bool { return p.acquiredAt.After(before) })
 		leases.setSettled(nil)
 	}
 }
 
 // renewLock records that a lock was renewed. The new lock lasts at least from the time when the proxy got the request.
-func (s *span) renewLock(at time.Time, lockDuration time.Duration) {
+func (s *leaseSpan) renewLock(at time.Time, lockDuration time.Duration) {
 	if lockDuration > 0 {
 		s.lockDuration = lockDuration
 	}

@@ -21,9 +21,9 @@ const (
 	minSettledPerPartition = 16
 )
 
-// recordSettledRenews remembers the held records whose Renew the broker has applied as another type. Call it before
-// their leases end. receivedAt is when the proxy got the request.
-func (leases *partitionLeases) recordSettledRenews(pieces []policy.Piece, receivedAt time.Time) {
+// rememberRenewsAppliedAsOtherType remembers the held records whose Renew the broker has applied as another type. Call
+// it before their leases end. receivedAt is when the proxy got the request.
+func (leases *partitionLeases) rememberRenewsAppliedAsOtherType(pieces []policy.Piece, receivedAt time.Time) {
 	var added []policy.Piece
 	for i := range pieces {
 		p := &pieces[i]
@@ -59,7 +59,7 @@ func (leases *partitionLeases) recordSettledRenews(pieces []policy.Piece, receiv
 }
 
 // clearSettledIfRedelivered forgets the offsets that the member has got again.
-func (leases *partitionLeases) clearSettledIfRedelivered(delivered []span) {
+func (leases *partitionLeases) clearSettledIfRedelivered(delivered []leaseSpan) {
 	if len(leases.settledWithin(delivered[0].first, delivered[len(delivered)-1].last)) == 0 {
 		return
 	}

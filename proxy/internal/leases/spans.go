@@ -9,8 +9,8 @@ import (
 	"github.com/ackproxy/ackproxy/policy"
 )
 
-// span is a range of offsets that were delivered in one response and have the same state.
-type span struct {
+// leaseSpan is a range of offsets that were delivered in one response and have the same state.
+type leaseSpan struct {
 	first, last      int64
 	deliveryCount    int16
 	acquiredAt       time.Time
@@ -25,12 +25,12 @@ type span struct {
 }
 
 // isPastRetention reports whether the lock ended so long ago that the lease can be forgotten.
-func (s *span) isPastRetention(now time.Time) bool {
+func (s *leaseSpan) isPastRetention(now time.Time) bool {
 	return !s.lockedUntil.IsZero() && now.Sub(s.lockedUntil) > expiredLeaseRetention
 }
 
 // toAcquisition converts the span for policies and observers.
-func (s *span) toAcquisition() policy.Acquisition {
+func (s *leaseSpan) toAcquisition() policy.Acquisition {
 	return policy.Acquisition{
 		First:         s.first,
 		Last:          s.last,
@@ -51,7 +51,11 @@ type offsetRange struct {
 // splitAndEditSpans copies spans to dst, and calls edit for each part that lies in pieces. edit may change the part,
 // but not its offsets. If edit returns false, the part is left out. spans and pieces must be sorted and must not
 // overlap.
-func splitAndEditSpans(dst, spans []span, pieces []offsetRange, edit func(*span, offsetRange) (stays bool)) []span {
+func splitAndEditSpans(
+	dst, spans []leaseSpan,
+	pieces []offsetRange,
+	edit func(*leaseSpan, offsetRange) (stays bool),
+) []leaseSpan {
 	for _, s := range spans {
 		for len(pieces) > 0 && pieces[0].last < s.first {
 			pieces = pieces[1:]
@@ -93,12 +97,12 @@ func splitAndEditSpans(dst, spans []span, pieces []offsetRange, edit func(*span,
 
 // overlaySpans merges old and added into dst. Where they overlap, added replaces old. Both must be sorted without
 // overlaps, and so is the result.
-func overlaySpans(dst, old, added []span) []span {
+func overlaySpans(dst, old, added []leaseSpan) []leaseSpan {
 	if len(old) == 0 || old[len(old)-1].last < added[0].first { // nearly always the case
 		return append(append(dst, old...), added...)
 	}
 
-	rest := splitAndEditSpans(nil, old, spansToRanges(added), func(*span, offsetRange) bool { return false })
+	rest := splitAndEditSpans(nil, old, spansToRanges(added), func(*leaseSpan, offsetRange) bool { return false })
 	for len(rest) > 0 && len(added) > 0 {
 		if rest[0].first < added[0].first {
 			dst = append(dst, rest[0])
@@ -113,7 +117,7 @@ func overlaySpans(dst, old, added []span) []span {
 }
 
 // spansToRanges returns the offsets of spans.
-func spansToRanges(spans []span) []offsetRange {
+func spansToRanges(spans []leaseSpan) []offsetRange {
 	all := make([]offsetRange, len(spans))
 	for i := range spans {
 		all[i] = offsetRange{first: spans[i].first, last: spans[i].last}
@@ -121,8 +125,8 @@ func spansToRanges(spans []span) []offsetRange {
 	return all
 }
 
-// markDenseSpans marks the spans that have a record at each offset, as far as the batch headers show it.
-func markDenseSpans(spans []span, records []byte) {
+// markSpansWithoutOffsetGaps marks the spans that have a record at each offset, as far as the batch headers show it.
+func markSpansWithoutOffsetGaps(spans []leaseSpan, records []byte) {
 	for first, last := range batch.GaplessRanges(records) {
 		for i := firstSpanAtOrAfter(spans, first); i < len(spans) && spans[i].last <= last; i++ {
 			spans[i].dense = spans[i].first >= first
@@ -133,7 +137,7 @@ func markDenseSpans(spans []span, records []byte) {
 // rangesToSpans converts the ranges of a response to spans, and appends them to the empty slice spans. The result is
 // sorted without overlaps, and equal neighbours are joined. Brokers may send ranges with First greater than Last (with
 // a batch size of 0); these are ignored. If an offset appears twice, the range that begins first wins.
-func rangesToSpans(spans []span, ranges []Range, template span) []span {
+func rangesToSpans(spans []leaseSpan, ranges []Range, template leaseSpan) []leaseSpan {
 	ascending := true
 	for _, r := range ranges {
 		if r.First < 0 || r.First > r.Last {
@@ -148,7 +152,7 @@ func rangesToSpans(spans []span, ranges []Range, template span) []span {
 	}
 
 	if !ascending {
-		slices.SortStableFunc(spans, func(a, b span) int { return cmp.Compare(a.first, b.first) })
+		slices.SortStableFunc(spans, func(a, b leaseSpan) int { return cmp.Compare(a.first, b.first) })
 	}
 
 	kept := spans[:0]
@@ -173,8 +177,8 @@ func rangesToSpans(spans []span, ranges []Range, template span) []span {
 }
 
 // firstSpanAtOrAfter returns the index of the first span that ends at or after offset.
-func firstSpanAtOrAfter(spans []span, offset int64) int {
-	i, _ := slices.BinarySearchFunc(spans, offset, func(s span, at int64) int {
+func firstSpanAtOrAfter(spans []leaseSpan, offset int64) int {
+	i, _ := slices.BinarySearchFunc(spans, offset, func(s leaseSpan, at int64) int {
 		if s.last < at {
 			return -1
 		}

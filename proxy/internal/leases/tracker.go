@@ -49,13 +49,13 @@ type Tracker struct {
 
 	// mu guards the maps. They change only with a member's first delivery from a partition, and when that is forgotten.
 	mu     sync.Mutex
-	owners map[string]*owner // by principal
+	owners map[string]*leaseOwner // by principal
 	shared map[shareKey]*sharePartition
 
 	connections map[memberKey][]*Connection // over which a member holds something
 	changes     atomic.Uint64               // counts the changes of connections, and of the principals of their members
 
-	absent absenceTracker
+	absent absentMemberTracker
 
 	evictMu       sync.Mutex
 	total         usage
@@ -68,8 +68,8 @@ type usage struct {
 	bytes             atomic.Int64 // size of the cached records
 }
 
-// owner is a principal that holds leases.
-type owner struct {
+// leaseOwner is a principal that holds leases.
+type leaseOwner struct {
 	name        string
 	connections map[*Connection]int // with the number of its partitions there; guarded by Tracker.mu
 
@@ -83,14 +83,14 @@ type owner struct {
 // end without an acknowledgement; nil means that nobody needs to know. The caller must call Sweep regularly.
 func New(keepRecords int64, onLapse func(*policy.Lapse)) *Tracker {
 	t := &Tracker{
-		owners:      make(map[string]*owner),
+		owners:      make(map[string]*leaseOwner),
 		shared:      map[shareKey]*sharePartition{},
 		connections: map[memberKey][]*Connection{},
 		maxBytes:    keepRecords,
 		onLapse:     onLapse,
 		now:         time.Now,
 	}
-	t.absent.byPrincipal = map[string]map[memberKey]absence{}
+	t.absent.byPrincipal = map[string]map[memberKey]absentMember{}
 	return t
 }
 
@@ -110,13 +110,13 @@ func (t *Tracker) registerPartition(leases *partitionLeases, principal string) {
 	defer t.mu.Unlock()
 	leases.owner = t.owners[principal]
 	if leases.owner == nil {
-		leases.owner = &owner{name: principal, connections: map[*Connection]int{}}
+		leases.owner = &leaseOwner{name: principal, connections: map[*Connection]int{}}
 		t.owners[principal] = leases.owner
 	}
 	leases.owner.connections[leases.member.connection]++
 	leases.owner.partitions.Add(1)
 	t.total.partitions.Add(1)
-	t.joinSharePartition(leases)
+	t.addToSharePartitionIndex(leases)
 }
 
 // unregisterPartition undoes registerPartition.
@@ -124,7 +124,7 @@ func (t *Tracker) unregisterPartition(leases *partitionLeases) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 
-	t.leaveSharePartition(leases)
+	t.removeFromSharePartitionIndex(leases)
 	t.total.partitions.Add(-1)
 	o := leases.owner
 	c := leases.member.connection
@@ -139,7 +139,7 @@ func (t *Tracker) unregisterPartition(leases *partitionLeases) {
 	}
 }
 
-func (t *Tracker) allOwners() []*owner {
+func (t *Tracker) allOwners() []*leaseOwner {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return slices.Collect(maps.Values(t.owners))
@@ -153,7 +153,7 @@ func (t *Tracker) forEachPartition(f func(*partitionLeases)) {
 }
 
 // forEachPartitionOfOwner is forEachPartition for one owner.
-func (t *Tracker) forEachPartitionOfOwner(o *owner, f func(*partitionLeases)) {
+func (t *Tracker) forEachPartitionOfOwner(o *leaseOwner, f func(*partitionLeases)) {
 	t.mu.Lock()
 	connections := slices.Collect(maps.Keys(o.connections))
 	t.mu.Unlock()

@@ -144,7 +144,7 @@ func (h *Half) scanFrames() (nextStep, error) {
 		}
 
 		if h.action == Undecided {
-			h.interrupted = h.r < h.w && h.isTurnOver()
+			h.interrupted = h.r < h.w && h.mustYieldEventLoop()
 			if h.interrupted {
 				return readMore, nil
 			}
@@ -299,16 +299,16 @@ func (h *Half) wrapWriteError(err error) error {
 
 // processBuffer handles everything in the buffer. streamed is true if it had to read the rest of a large frame for
 // that.
-func (h *Half) processBuffer() (streamed bool, err error) {
+func (h *Half) processBuffer() (streamedLargeFrame bool, err error) {
 	step, err := h.scanAndFlushOnError()
 	for err == nil && step != readMore {
-		streamed = true
+		streamedLargeFrame = true
 		err = h.streamOrCopyLargeFrame(step)
 		if err == nil {
 			step, err = h.scanAndFlushOnError()
 		}
 	}
-	return streamed, err
+	return streamedLargeFrame, err
 }
 
 // WriteBack sends p to the source. The other half must not write meanwhile.

@@ -38,7 +38,7 @@ func (h *Half) Run() error {
 			}
 
 			if n == len(p) && h.largeFrame == nil { // there is probably more to read, so keep the buffer
-				err = h.clearMetDeadline()
+				err = h.clearFrameDeadlineIfMet()
 			} else {
 				err = h.flushAndPark()
 			}

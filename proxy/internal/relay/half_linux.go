@@ -42,12 +42,12 @@ func (h *Half) forwardUntilParked() (parked bool, err error) {
 			return false, err
 		}
 
-		if err := h.clearMetDeadline(); err != nil {
+		if err := h.clearFrameDeadlineIfMet(); err != nil {
 			return false, err
 		}
 		if !h.reg.detached && (h.interrupted || h.reg.bytesRead >= bytesPerTurn) {
 			h.cloneBorrowedBuffer() // the batch ends before the next turn
-			h.reg.loop.queueForNextTurn(h)
+			h.reg.loop.queueForNextIteration(h)
 			return true, nil
 		}
 	}
@@ -114,12 +114,12 @@ func (h *Half) copyToDestination(n int) error {
 }
 
 // copyAvailable copies what has arrived, and returns how many bytes are left to copy.
-func (h *Half) copyAvailable(n int) (rest int, err error) {
+func (h *Half) copyAvailable(n int) (bytesLeft int, err error) {
 	b := copyBufferPool.Get().(*copyBuffer)
 	defer copyBufferPool.Put(b)
 
 	for n > 0 {
-		h.detachIfTurnOver()
+		h.detachIfMustYieldEventLoop()
 		k, mayHaveMore, err := h.readNonBlocking(b[:min(n, len(b))])
 		switch {
 		case err == errWouldBlock:

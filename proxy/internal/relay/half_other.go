@@ -13,7 +13,7 @@ type registration struct{}
 // Detach does nothing, because each half has a goroutine.
 func (h *Half) Detach() {}
 
-func (h *Half) isTurnOver() bool { return false }
+func (h *Half) mustYieldEventLoop() bool { return false }
 
 func (h *Half) sendToDestination(p []byte) error { return writeAll(h.dst, p) }
 func (h *Half) sendAfterEnd(p []byte) error      { return writeAll(h.dst, p) }

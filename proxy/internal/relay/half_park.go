@@ -47,7 +47,7 @@ func (h *Half) flushAndPark() error {
 
 	h.releaseBuffer()
 	waiting := h.partial != nil || h.largeFrame != nil
-	if waiting != h.hasDeadline || (waiting && h.hasMetDeadline()) {
+	if waiting != h.hasDeadline || (waiting && h.hasMetFrameDeadline()) {
 		return h.setFrameDeadline(waiting)
 	}
 	return nil
@@ -69,16 +69,16 @@ func (h *Half) setFrameDeadline(on bool) error {
 // other connections may need.
 const minProgress = BufferSize
 
-// hasMetDeadline reports whether the deadline can be renewed or removed: its frame has passed, or enough of a large
-// frame has arrived.
-func (h *Half) hasMetDeadline() bool {
+// hasMetFrameDeadline reports whether the deadline can be renewed or removed: its frame has passed, or enough of a
+// large frame has arrived.
+func (h *Half) hasMetFrameDeadline() bool {
 	return h.frameEndedSinceDeadline || (h.largeFrame != nil && len(h.largeFrame) >= h.requiredProgress)
 }
 
-// clearMetDeadline is called when a half keeps reading without parking. It removes a deadline that the source has met,
-// which would otherwise end the connection.
-func (h *Half) clearMetDeadline() error {
-	if h.hasDeadline && h.hasMetDeadline() {
+// clearFrameDeadlineIfMet is called when a half keeps reading without parking. It removes a deadline that the source
+// has met, which would otherwise end the connection.
+func (h *Half) clearFrameDeadlineIfMet() error {
+	if h.hasDeadline && h.hasMetFrameDeadline() {
 		return h.setFrameDeadline(false)
 	}
 	return nil

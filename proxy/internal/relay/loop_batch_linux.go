@@ -41,8 +41,8 @@ type batchedSend struct {
 	err  error
 }
 
-// readBatch moves halves from the turn to the batch, and reads for them.
-func (l *eventLoop) readBatch() {
+// readAheadForReadyHalves moves halves from the turn to the batch, and reads for them.
+func (l *eventLoop) readAheadForReadyHalves() {
 	l.buffers = batchPool.Get().(*batchBuffers)
 	n := 0
 	used := 0
@@ -118,9 +118,9 @@ func (h *Half) deferFlushToBatch() error {
 	return nil
 }
 
-// sendBatch sends what the halves of a batch have left for it. A half whose socket does not take all sends the rest
-// itself.
-func (l *eventLoop) sendBatch() {
+// sendDeferredWrites sends what the halves of a batch have left for it. A half whose socket does not take all sends the
+// rest itself.
+func (l *eventLoop) sendDeferredWrites() {
 	b := l.buffers
 	if b == nil {
 		return
@@ -137,7 +137,7 @@ func (l *eventLoop) sendBatch() {
 		case s.sent < len(s.bytes):
 			h.completedFrames = s.frames
 			h.reg.unsent = &unsentWrite{bytes: slices.Clone(s.bytes[s.sent:]), err: s.err}
-			l.queueForNextTurn(h)
+			l.queueForNextIteration(h)
 		case s.frames > 0:
 			h.handler.Written(s.frames)
 		}

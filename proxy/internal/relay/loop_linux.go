@@ -96,7 +96,7 @@ func (l *eventLoop) run() {
 			}
 		}
 
-		l.sendBatch()
+		l.sendDeferredWrites()
 		l.progress.Add(2)
 		if len(l.turn) == 0 && !l.awaitReadyHalves() {
 			if l.aio != nil {
@@ -104,7 +104,7 @@ func (l *eventLoop) run() {
 			}
 			return
 		}
-		l.readBatch()
+		l.readAheadForReadyHalves()
 	}
 }
 
@@ -182,8 +182,8 @@ func (l *eventLoop) dispatchEvents(s *slot, events uint32) {
 	}
 }
 
-// queueForNextTurn gives a half a place in the next turn.
-func (l *eventLoop) queueForNextTurn(h *Half) {
+// queueForNextIteration gives a half a place in the next turn.
+func (l *eventLoop) queueForNextIteration(h *Half) {
 	h.reg.queued = true
 	l.nextTurn = append(l.nextTurn, h)
 }

@@ -93,13 +93,13 @@ func (h *Half) awaitInput() error {
 	return nil
 }
 
-// isTurnOver reports whether the other halves on the loop come before the next frame.
-func (h *Half) isTurnOver() bool {
+// mustYieldEventLoop reports whether the other halves on the loop come before the next frame.
+func (h *Half) mustYieldEventLoop() bool {
 	return h.framesInTurn >= framesPerTurn && h.reg.loop != nil && !h.reg.detached
 }
 
-// detachIfTurnOver is for a half that cannot stop in the middle of its frame.
-func (h *Half) detachIfTurnOver() {
+// detachIfMustYieldEventLoop is for a half that cannot stop in the middle of its frame.
+func (h *Half) detachIfMustYieldEventLoop() {
 	if h.reg.bytesRead >= streamedPerTurn {
 		h.Detach()
 	}

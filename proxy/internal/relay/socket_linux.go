@@ -169,7 +169,7 @@ func (s *socket) recvFromKernel(p []byte) (int, error) {
 
 // Read waits for input. Only the half that reads from the socket may call it.
 func (s *socket) Read(p []byte) (int, error) {
-	s.reader.detachIfTurnOver()
+	s.reader.detachIfMustYieldEventLoop()
 	for {
 		n, _, err := s.readNonBlocking(p)
 		if n == 0 && err == nil {

@@ -126,7 +126,7 @@ func (t *Topology) learnBrokerAddress(id int32, host string, port int32) bool {
 	}
 
 	addr := net.JoinHostPort(host, strconv.Itoa(int(port)))
-	if t.nodes.confirmAddress(id, addr) {
+	if t.nodes.refreshAddressIfUnchanged(id, addr) {
 		return true
 	}
 

@@ -32,8 +32,8 @@ const (
 func (n *nodeTable) reconcileCluster(
 	cluster string,
 	brokers map[int32]string,
-	from string,
-	opened time.Time,
+	responderAddr string,
+	connOpenedAt time.Time,
 ) clusterMatch {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -41,13 +41,13 @@ func (n *nodeTable) reconcileCluster(
 	result := sameCluster
 	switch {
 	case cluster == n.cluster:
-	case opened.Before(n.clusterChangedAt):
+	case connOpenedAt.Before(n.clusterChangedAt):
 		return oldCluster
-	case !n.isBootstrap(from) && n.cluster == "":
+	case !n.isBootstrap(responderAddr) && n.cluster == "":
 		return unknownCluster
-	case !n.isBootstrap(from):
-		n.foreign[from] = true
-		maps.DeleteFunc(n.learnt, func(_ int32, addr string) bool { return addr == from })
+	case !n.isBootstrap(responderAddr):
+		n.foreign[responderAddr] = true
+		maps.DeleteFunc(n.learnt, func(_ int32, addr string) bool { return addr == responderAddr })
 		n.generation.Add(1)
 		return foreignCluster
 	case n.cluster == "" && (!n.unconfirmed || n.knowsAnyBroker(brokers)):
@@ -62,7 +62,7 @@ func (n *nodeTable) reconcileCluster(
 		n.generation.Add(1)
 	}
 
-	delete(n.foreign, from)
+	delete(n.foreign, responderAddr)
 	n.cluster = cluster
 	n.unconfirmed = false
 	maps.DeleteFunc(n.former, func(id int32, addr string) bool { return brokers[id] == addr })

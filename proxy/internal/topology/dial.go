@@ -54,7 +54,7 @@ func (t *Topology) Dial(r *Route, principal *policy.Principal) (broker net.Conn,
 			}, discard)
 	}
 
-	l, err := failover.First(probing, choices, t.fallbackDelay(), dialAny, discard)
+	l, err := failover.First(probing, choices, t.bootstrapHeadStart(), dialAny, discard)
 	if err != nil && len(hungUp) > 0 {
 		// Such a broker may only mind the probe, which has no client's certificate. The client's next attempt may get
 		// another.
@@ -85,8 +85,9 @@ func (t *Topology) dialCandidates(r *Route) [][]string {
 	return all
 }
 
-// fallbackDelay is the head start of the bootstrap brokers. Only they can tell that the cluster is another one now.
-func (t *Topology) fallbackDelay() time.Duration { return t.cfg.DialTimeout / 5 }
+// bootstrapHeadStart is the head start of the bootstrap brokers. Only they can tell that the cluster is another one
+// now.
+func (t *Topology) bootstrapHeadStart() time.Duration { return t.cfg.DialTimeout / 5 }
 
 // RouteLeadsTo reports whether a connection of a route may stay at an address.
 func (t *Topology) RouteLeadsTo(r *Route, addr string) bool {
@@ -100,13 +101,13 @@ func (t *Topology) dialBroker(
 	ctx context.Context,
 	addr string,
 	principal *policy.Principal,
-	probe bool,
+	probeFirst bool,
 ) (l brokerConn, err error) {
 	l.addr = addr
 	health := t.Monitor.Health(addr)
 	err = health.Try(ctx, func() error {
 		// The Monitor is probing a slow broker already, and the client's own timeout is running.
-		if probe && !health.RespondsLate() {
+		if probeFirst && !health.RespondsLate() {
 			if err := t.probeUnlessRecent(ctx, addr); err != nil {
 				return err
 			}

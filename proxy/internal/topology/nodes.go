@@ -68,9 +68,9 @@ func (n *nodeTable) dialAddrLocked(id int32) (string, bool) {
 	return a, ok
 }
 
-// confirmAddress reports whether addr is already the learnt address of the node. If so, it records that the address was
-// named again.
-func (n *nodeTable) confirmAddress(id int32, addr string) bool {
+// refreshAddressIfUnchanged reports whether addr is already the learnt address of the node. If so, it records that the
+// address was named again.
+func (n *nodeTable) refreshAddressIfUnchanged(id int32, addr string) bool {
 	n.mu.RLock()
 	defer n.mu.RUnlock()
 	if n.learnt[id] != addr {
@@ -135,8 +135,8 @@ func (n *nodeTable) dialAddrs() (all []string) {
 	return all
 }
 
-// shareWithInternalClients lets the process's own Kafka clients use the known brokers.
-func (n *nodeTable) shareWithInternalClients() {
+// shareBrokersWithInternalClients lets the process's own Kafka clients use the known brokers.
+func (n *nodeTable) shareBrokersWithInternalClients() {
 	n.mu.RLock()
 	cluster := n.cluster
 	n.mu.RUnlock()

@@ -62,7 +62,7 @@ func (t *Topology) Reachability() []Reachability {
 		bootstrap.Since = *reached
 	}
 
-	bootstrap.Unreachable = t.isStale(bootstrap.Since)
+	bootstrap.Unreachable = t.isLastContactTooOld(bootstrap.Since)
 	all := []Reachability{bootstrap}
 	for _, id := range t.nodes.nodeIDs() {
 		route := t.Route(id)
@@ -82,25 +82,25 @@ func (t *Topology) Reachability() []Reachability {
 }
 
 // reportOutages tells Config.OnReachabilityChange what has changed. open has the outages that go on, by route.
-func (t *Topology) reportOutages(open map[string]Reachability) {
+func (t *Topology) reportOutages(ongoingByRoute map[string]Reachability) {
 	if t.cfg.OnReachabilityChange == nil {
 		return
 	}
 
-	ended := maps.Clone(open)
+	ended := maps.Clone(ongoingByRoute)
 	for _, r := range t.Reachability() {
 		if !r.Unreachable || r.Since.IsZero() { // a proxy that has never reached a broker has had no clients
 			continue
 		}
 		delete(ended, r.Route)
-		if _, known := open[r.Route]; !known {
-			open[r.Route] = r
+		if _, known := ongoingByRoute[r.Route]; !known {
+			ongoingByRoute[r.Route] = r
 			t.cfg.OnReachabilityChange(r)
 		}
 	}
 
 	for route, r := range ended {
-		delete(open, route)
+		delete(ongoingByRoute, route)
 		r.Unreachable = false
 		t.cfg.OnReachabilityChange(r)
 	}

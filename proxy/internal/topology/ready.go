@@ -19,7 +19,7 @@ func (t *Topology) Ready() error {
 	switch at := t.lastReachedAt(); {
 	case at == nil:
 		err = errors.New("no upstream reached yet")
-	case t.isStale(*at):
+	case t.isLastContactTooOld(*at):
 		err = fmt.Errorf("no upstream reached for %v", time.Since(*at).Round(time.Second))
 	default:
 		return t.checkAnyBrokerServed()
@@ -31,8 +31,9 @@ func (t *Topology) Ready() error {
 	return err
 }
 
-// isStale reports whether a response is too old to show that clients can connect. Slow brokers are probed less often.
-func (t *Topology) isStale(reachedAt time.Time) bool {
+// isLastContactTooOld reports whether a response is too old to show that clients can connect. Slow brokers are probed
+// less often.
+func (t *Topology) isLastContactTooOld(reachedAt time.Time) bool {
 	return time.Since(reachedAt) > readinessWindow && t.slowBrokerProbedAt().IsZero()
 }
 

@@ -17,7 +17,7 @@ type anomalyCollector struct {
 }
 
 // findAnomalies compares the acknowledgements for a partition with each other, and with the known deliveries.
-func (j *Joiner) findAnomalies(e *entry, deliveries []record.Delivery) []string {
+func (j *Joiner) findAnomalies(e *partitionEntry, deliveries []record.Delivery) []string {
 	f := anomalyCollector{
 		all:        j.anomalies,
 		start:      len(j.anomalies),
@@ -81,7 +81,7 @@ func (c *anomalyCollector) addOnce(anomaly string) {
 
 // classifyRepeatedPartition returns the anomaly for a partition that the request names more than once. Entries conflict
 // if an earlier one differs from the last, and was therefore not applied.
-func (r *request) classifyRepeatedPartition(first *entry) string {
+func (r *ackRequest) classifyRepeatedPartition(first *partitionEntry) string {
 	last := &r.entries[first.last]
 	for e := first; e != last; e = &r.entries[e.next] {
 		if !slices.EqualFunc(e.batches, last.batches, batchesEqual) {
@@ -91,6 +91,6 @@ func (r *request) classifyRepeatedPartition(first *entry) string {
 	return DuplicateAck
 }
 
-func batchesEqual(a, b batch) bool {
+func batchesEqual(a, b ackBatch) bool {
 	return a.first == b.first && a.last == b.last && bytes.Equal(a.types, b.types)
 }

@@ -68,7 +68,7 @@ type Joiner struct {
 	Lookup *record.Lookup
 
 	record  *record.Record
-	request request
+	request ackRequest
 	result  Result
 	summary Summary
 
@@ -94,7 +94,7 @@ func (j *Joiner) Join(r *record.Record) *Result {
 	}
 
 	request := &j.request
-	request.loadExchange(&r.Exchange, &r.Actor)
+	request.rebuildFromExchange(&r.Exchange, &r.Actor)
 	for i := range request.entries {
 		if e := &request.entries[i]; e.isFirst && (!request.large || len(e.pieces) > 0) {
 			result.Partitions = append(result.Partitions, Partition{})
@@ -131,7 +131,7 @@ func resetForReuse[T any](s []T) []T {
 	return s[:0]
 }
 
-func (j *Joiner) fillPartition(p *Partition, e *entry) {
+func (j *Joiner) fillPartition(p *Partition, e *partitionEntry) {
 	exchange := &j.record.Exchange
 	verdict := partitionVerdict(j.result.Verdict, e)
 	p.Target = e.Target
@@ -172,42 +172,47 @@ func (j *Joiner) deliveryLimitIfRedelivered(deliveries []record.Delivery) policy
 }
 
 // addUneditedAck adds the event of a partition that was forwarded as the client sent it.
-func (j *Joiner) addUneditedAck(e *entry, verdict Verdict) {
+func (j *Joiner) addUneditedAck(e *partitionEntry, verdict Verdict) {
 	start := len(j.ranges)
 	j.addSupersededRanges(e)
 	j.addBatchRanges(j.request.entries[e.last].batches, false)
 	for i := range e.pieces { // a large request has pieces instead of batches
 		j.ranges = append(j.ranges, Range{Span: pieceToSpan(&e.pieces[i])})
 	}
-	j.addAck(start, verdict, verdict.State == NotSent)
+	j.addAckEvent(start, verdict, verdict.State == NotSent)
 }
 
 // addEditedAcks adds an event each for what was forwarded, withheld, and already settled. The first has the superseded
 // ranges.
-func (j *Joiner) addEditedAcks(e *entry, verdict Verdict) {
+func (j *Joiner) addEditedAcks(e *partitionEntry, verdict Verdict) {
 	start := len(j.ranges)
 	j.addSupersededRanges(e)
 	if j.addPieceRanges(e.pieces, func(p *policy.Piece) bool { return !p.Withheld }) {
-		j.addAck(start, verdict, false)
+		j.addAckEvent(start, verdict, false)
 		start = len(j.ranges)
 	}
 	if j.addPieceRanges(e.pieces, func(p *policy.Piece) bool { return p.Withheld && !p.AlreadySettled() }) {
-		j.addAck(start, withheldVerdict(j.result.Verdict, j.record.Exchange.Decision, e), true)
+		j.addAckEvent(start, withheldVerdict(j.result.Verdict, j.record.Exchange.Decision, e), true)
 		start = len(j.ranges)
 	}
 	if j.addPieceRanges(e.pieces, (*policy.Piece).AlreadySettled) {
-		j.addAck(start, Verdict{State: NotSent, Partition: true, By: Proxy, Reason: event.ReasonAlreadySettled}, true)
+		j.addAckEvent(start, Verdict{
+			State:     NotSent,
+			Partition: true,
+			By:        Proxy,
+			Reason:    event.ReasonAlreadySettled,
+		}, true)
 	}
 }
 
 // addSupersededRanges adds the ranges of all entries of a partition but the last.
-func (j *Joiner) addSupersededRanges(e *entry) {
+func (j *Joiner) addSupersededRanges(e *partitionEntry) {
 	for ; e.next >= 0; e = &j.request.entries[e.next] {
 		j.addBatchRanges(e.batches, true)
 	}
 }
 
-func (j *Joiner) addBatchRanges(batches []batch, superseded bool) {
+func (j *Joiner) addBatchRanges(batches []ackBatch, superseded bool) {
 	for _, b := range batches {
 		if !b.isWellFormed() {
 			j.ranges = append(j.ranges, Range{
@@ -239,11 +244,11 @@ func (j *Joiner) addPieceRanges(pieces []policy.Piece, chosen func(*policy.Piece
 // pieceToSpan returns the acknowledgement that a piece stands for.
 func pieceToSpan(p *policy.Piece) Span { return Span{First: p.First, Last: p.Last, Type: p.Asked} }
 
-// addAck adds an event with the ranges from start on.
-func (j *Joiner) addAck(start int, verdict Verdict, unsent bool) {
+// addAckEvent adds an event with the ranges from start on.
+func (j *Joiner) addAckEvent(firstRangeIndex int, verdict Verdict, unsent bool) {
 	j.acks = append(j.acks, Ack{})
 	ack := &j.acks[len(j.acks)-1]
-	ack.Ranges = j.ranges[start:]
+	ack.Ranges = j.ranges[firstRangeIndex:]
 	ack.Verdict = verdict
 	ack.Unsent = unsent
 

@@ -68,15 +68,15 @@ func totalsIndexForAckType(ackType int8) int {
 	return int(ackType)
 }
 
-// batch is a decoded batch. Its types point into the record.
-type batch struct {
+// ackBatch is a decoded batch. Its types point into the record.
+type ackBatch struct {
 	first, last int64
 	types       []byte
 }
 
 // isWellFormed reports whether the batch follows the array rule of KIP-932: one type for the whole range, or one type
 // for each offset.
-func (b batch) isWellFormed() bool {
+func (b ackBatch) isWellFormed() bool {
 	if b.first > b.last || len(b.types) == 0 {
 		return false
 	}
@@ -85,7 +85,7 @@ func (b batch) isWellFormed() bool {
 
 // yieldSameTypeSpans iterates over the runs of equal types in a well-formed batch. Its cost depends on the number of
 // types, not on the size of the range.
-func (b batch) yieldSameTypeSpans(yield func(Span) bool) {
+func (b ackBatch) yieldSameTypeSpans(yield func(Span) bool) {
 	if len(b.types) == 1 {
 		yield(Span{First: b.first, Last: b.last, Type: int8(b.types[0])})
 		return

@@ -44,7 +44,7 @@ type Extent struct {
 	weight  int // total weight of the batches
 }
 
-func (e *Extent) addBatch(b batch) {
+func (e *Extent) widenAndCountBatch(b ackBatch) {
 	if e.batches == 0 {
 		e.First = b.first
 		e.Last = b.last
@@ -66,11 +66,12 @@ func (e *Extent) addBatch(b batch) {
 	}
 }
 
-// entry is one entry of a request. A request may name a partition several times: its entries then form a linked list.
-type entry struct {
+// partitionEntry is one entry of a request. A request may name a partition several times: its entries then form a
+// linked list.
+type partitionEntry struct {
 	record.Target
-	batches []batch // nil in a large request
-	next    int     // index of the next entry of the same partition, or -1
+	batches []ackBatch // nil in a large request
+	next    int        // index of the next entry of the same partition, or -1
 
 	// The fields below are valid in the first entry of a partition.
 	isFirst bool
@@ -86,22 +87,22 @@ type entry struct {
 }
 
 // hasBrokerError reports whether the broker's row has an error.
-func (e *entry) hasBrokerError() bool { return e.row != nil && e.row.ErrorCode != 0 }
+func (e *partitionEntry) hasBrokerError() bool { return e.row != nil && e.row.ErrorCode != 0 }
 
-// request has the entries of a request, each with what is known about it.
-type request struct {
-	entries []entry
+// ackRequest has the entries of a request, each with what is known about it.
+type ackRequest struct {
+	entries []partitionEntry
 	extent  Extent
 	large   bool
 
 	index          map[record.Target]int // positions of first entries; nil while there are few
 	lastFoundIndex int                   // where the last search ended; rows often have the same order as the entries
-	batches        []batch               // memory for the entries' batches
+	batches        []ackBatch            // memory for the entries' batches
 	pieces         []policy.Piece        // the pieces of all entries of a large request
 	clipScratch    []policy.Piece        // memory for a pieceClipper
 }
 
-func (r *request) loadExchange(exchange *record.Exchange, actor *record.Actor) {
+func (r *ackRequest) rebuildFromExchange(exchange *record.Exchange, actor *record.Actor) {
 	r.reset()
 	r.readEntries(exchange, actor)
 	if r.large {
@@ -127,7 +128,7 @@ func (r *request) loadExchange(exchange *record.Exchange, actor *record.Actor) {
 	}
 }
 
-func (r *request) reset() {
+func (r *ackRequest) reset() {
 	r.entries = resetForReuse(r.entries)
 	r.batches = resetForReuse(r.batches)
 	r.pieces = resetForReuse(r.pieces)
@@ -137,7 +138,7 @@ func (r *request) reset() {
 
 // readEntries measures the whole request. It keeps the entries that carry acknowledgements, or that replace an earlier
 // one, until the request turns out to be large.
-func (r *request) readEntries(exchange *record.Exchange, actor *record.Actor) {
+func (r *ackRequest) readEntries(exchange *record.Exchange, actor *record.Actor) {
 	r.extent = Extent{}
 	r.large = false
 	eachEntry := estimatePartitionWeight(actor)
@@ -158,8 +159,8 @@ func (r *request) readEntries(exchange *record.Exchange, actor *record.Actor) {
 
 			start := len(r.batches)
 			for each := range partition.Batches.All() {
-				b := batch{first: each.FirstOffset, last: each.LastOffset, types: each.Types}
-				r.extent.addBatch(b)
+				b := ackBatch{first: each.FirstOffset, last: each.LastOffset, types: each.Types}
+				r.extent.widenAndCountBatch(b)
 				r.large = r.extent.Partitions*eachEntry+r.extent.weight > limit
 				if !r.large {
 					r.batches = append(r.batches, b)
@@ -174,12 +175,12 @@ func (r *request) readEntries(exchange *record.Exchange, actor *record.Actor) {
 }
 
 // hasAcksForPartition reports whether the entries read so far acknowledge anything in a partition.
-func (r *request) hasAcksForPartition(t record.Target) bool {
+func (r *ackRequest) hasAcksForPartition(t record.Target) bool {
 	e := r.findFirstEntry(t)
 	return e != nil && len(r.entries[e.last].batches) > 0
 }
 
-func (r *request) addEntry(t record.Target, batches []batch) {
+func (r *ackRequest) addEntry(t record.Target, batches []ackBatch) {
 	i := len(r.entries)
 	first := r.findFirstEntry(t)
 	if first != nil {
@@ -187,7 +188,7 @@ func (r *request) addEntry(t record.Target, batches []batch) {
 		first.last = i
 	}
 
-	r.entries = append(r.entries, entry{Target: t, batches: batches, next: -1, isFirst: first == nil, last: i})
+	r.entries = append(r.entries, partitionEntry{Target: t, batches: batches, next: -1, isFirst: first == nil, last: i})
 	switch {
 	case r.index != nil && first == nil:
 		r.index[t] = i
@@ -202,7 +203,7 @@ func (r *request) addEntry(t record.Target, batches []batch) {
 }
 
 // findFirstEntry returns the first entry of a partition, or nil if the request acknowledges nothing there.
-func (r *request) findFirstEntry(t record.Target) *entry {
+func (r *ackRequest) findFirstEntry(t record.Target) *partitionEntry {
 	if r.index != nil {
 		if i, ok := r.index[t]; ok {
 			return &r.entries[i]
@@ -226,7 +227,7 @@ func (r *request) findFirstEntry(t record.Target) *entry {
 
 // attachResponseRows ignores rows without an entry: a ShareFetch also has rows for partitions that it only fetched
 // from.
-func (r *request) attachResponseRows(rows []policy.PartitionResult) {
+func (r *ackRequest) attachResponseRows(rows []policy.PartitionResult) {
 	for i := range rows {
 		row := &rows[i]
 		e := r.findFirstEntry(record.Target{Topic: row.TopicID, Partition: row.Partition})
@@ -236,7 +237,7 @@ func (r *request) attachResponseRows(rows []policy.PartitionResult) {
 	}
 }
 
-func (r *request) attachDecision(d *policy.Decision) {
+func (r *ackRequest) attachDecision(d *policy.Decision) {
 	for i := range d.Partitions {
 		decided := &d.Partitions[i]
 		e := r.findFirstEntry(record.Target{Topic: decided.TopicID, Partition: decided.Index})
@@ -257,7 +258,7 @@ func (r *request) attachDecision(d *policy.Decision) {
 
 // clipEntriesToDeliveries gives each entry of a large request the pieces with known deliveries. Of several entries for
 // a partition, the last counts, as it does for the broker.
-func (r *request) clipEntriesToDeliveries(exchange *record.Exchange) {
+func (r *ackRequest) clipEntriesToDeliveries(exchange *record.Exchange) {
 	if len(r.entries) == 0 {
 		return
 	}
@@ -311,7 +312,7 @@ type pieceClipper struct {
 
 func (c *pieceClipper) addBatches(batches codec.Array[codec.AckBatch]) {
 	for each := range batches.All() {
-		b := batch{first: each.FirstOffset, last: each.LastOffset, types: each.Types}
+		b := ackBatch{first: each.FirstOffset, last: each.LastOffset, types: each.Types}
 		if !b.isWellFormed() {
 			continue
 		}

@@ -101,7 +101,7 @@ func proxyRefusalVerdict(exchange *record.Exchange) Verdict {
 
 // partitionVerdict returns the response for one partition. If the top level was refused or is unknown, that applies.
 // Otherwise the partition's row decides.
-func partitionVerdict(topLevel Verdict, e *entry) Verdict {
+func partitionVerdict(topLevel Verdict, e *partitionEntry) Verdict {
 	switch {
 	case topLevel.State != Accepted:
 		return topLevel
@@ -115,7 +115,7 @@ func partitionVerdict(topLevel Verdict, e *entry) Verdict {
 
 // withheldVerdict returns what the client was told about withheld acknowledgements. An error from the broker takes
 // precedence over the policy's code.
-func withheldVerdict(topLevel Verdict, d *policy.Decision, e *entry) Verdict {
+func withheldVerdict(topLevel Verdict, d *policy.Decision, e *partitionEntry) Verdict {
 	switch {
 	case topLevel.State == Unknown:
 		return Verdict{State: NotSent, Partition: true, Reason: topLevel.Reason}

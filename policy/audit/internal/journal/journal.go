@@ -132,7 +132,7 @@ func (j *Journal) newInternalEntry(record []byte) *Entry {
 func (j *Journal) Intend(request *policy.Outcome, e *Entry) error {
 	j.mu.Lock()
 	err := j.records.addWithinQuota(e, responseReserveBytes)
-	if j.eraseUndecided(request) && err != nil { // that has made room
+	if j.eraseUndecidedRequestEntry(request) && err != nil { // that has made room
 		err = j.records.addWithinQuota(e, responseReserveBytes)
 	}
 	if err == nil {
@@ -164,14 +164,14 @@ func (j *Journal) CountUnsaved(request *policy.Outcome, events uint64, at time.T
 	}
 
 	u.Events += events
-	j.records.writeUnsavedCount()
+	j.records.writeUnsavedEventCount()
 }
 
 // subtractUnsavedEvents takes the events of an entry out of the count. The caller holds j.mu.
 func (j *Journal) subtractUnsavedEvents(e *Entry) {
 	if e.unsavedEvents > 0 {
 		j.records.unsaved.Events -= e.unsavedEvents
-		j.records.writeUnsavedCount()
+		j.records.writeUnsavedEventCount()
 		e.unsavedEvents = 0
 	}
 }
@@ -206,7 +206,7 @@ func (j *Journal) Complete(request *policy.Outcome, resp []byte, confirmed bool)
 func (j *Journal) Add(request *policy.Outcome, e *Entry) bool {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	defer j.eraseUndecided(request)
+	defer j.eraseUndecidedRequestEntry(request)
 
 	if request != nil && len(j.unsaved) > 0 {
 		e.unsavedEvents = j.unsaved[request]
@@ -320,10 +320,10 @@ func (j *Journal) WakeWhenQueued(entries int) <-chan struct{} {
 func (j *Journal) SaveUnqueued(record []byte, earlier *Entry) *Entry {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	return j.saveUnqueuedLocked(record, earlier)
+	return j.replaceDiskOnlyEntryLocked(record, earlier)
 }
 
-func (j *Journal) saveUnqueuedLocked(record []byte, earlier *Entry) *Entry {
+func (j *Journal) replaceDiskOnlyEntryLocked(record []byte, earlier *Entry) *Entry {
 	var e *Entry
 	if record != nil {
 		e = j.newInternalEntry(record)
@@ -342,7 +342,7 @@ func (j *Journal) SaveDroppedCount(record []byte, earlier *Entry) *Entry {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 
-	e := j.saveUnqueuedLocked(record, earlier)
+	e := j.replaceDiskOnlyEntryLocked(record, earlier)
 	e.unsavedEvents = j.takenUnsaved
 	j.takenUnsaved = 0
 

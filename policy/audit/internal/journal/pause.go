@@ -17,9 +17,9 @@ const (
 )
 
 // awaitSequencerCatchUp waits until the sequencer has caught up, but no longer than a pause.
-func (j *Journal) awaitSequencerCatchUp(pause time.Duration) {
-	end := time.Now().Add(pause)
-	for left := pause; left > 0 && j.isSequencerBehind(); left = time.Until(end) {
+func (j *Journal) awaitSequencerCatchUp(maxWait time.Duration) {
+	end := time.Now().Add(maxWait)
+	for left := maxWait; left > 0 && j.isSequencerBehind(); left = time.Until(end) {
 		time.Sleep(min(left, pauseStep))
 	}
 }

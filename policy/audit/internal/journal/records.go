@@ -91,12 +91,12 @@ func blocksNeeded(bytes int) int { return (bytes + blockData - 1) / blockData }
 func blockFileOffset(block int32) int64 { return headerSize + int64(block)*blockSize }
 
 // addWithinQuota saves an entry if its owner has room for it, and for extra more bytes.
-func (r *recordFile) addWithinQuota(e *Entry, extra int) error {
+func (r *recordFile) addWithinQuota(e *Entry, extraBytes int) error {
 	if r.file == nil {
 		return r.err
 	}
 
-	n := blocksNeeded(len(e.Data) + extra)
+	n := blocksNeeded(len(e.Data) + extraBytes)
 	if !r.quota.Admit(e.Owner, int64(n)*blockSize) {
 		return ErrFull
 	}
@@ -217,7 +217,7 @@ func (r *recordFile) writeEntry(e *Entry, dataOffset int) {
 	for i := blocksNeeded(e.savedBytes) - 1; i >= 0; i-- {
 		putBlockHeader(r.block[:], e, i)
 		n := copy(r.block[blockHeader:], e.Data[i*blockData:e.savedBytes])
-		r.writeAtOrAbandon(r.block[:blockHeader+n], blockFileOffset(e.blocks[i]))
+		r.writeAtOrAbandonFile(r.block[:blockHeader+n], blockFileOffset(e.blocks[i]))
 	}
 }
 
@@ -247,8 +247,8 @@ func putBlockHeader(block []byte, e *Entry, index int) {
 	le.PutUint64(block[tagOffset:], tag)
 }
 
-// writeAtOrAbandon writes to the file. After an error, the file is abandoned, and Journal.Repair creates a new one.
-func (r *recordFile) writeAtOrAbandon(b []byte, offset int64) {
+// writeAtOrAbandonFile writes to the file. After an error, the file is abandoned, and Journal.Repair creates a new one.
+func (r *recordFile) writeAtOrAbandonFile(b []byte, offset int64) {
 	if r.file == nil {
 		return
 	}
@@ -259,7 +259,7 @@ func (r *recordFile) writeAtOrAbandon(b []byte, offset int64) {
 
 func (r *recordFile) writeUint64At(n uint64, offset int64) {
 	le.PutUint64(r.block[:], n)
-	r.writeAtOrAbandon(r.block[:8], offset)
+	r.writeAtOrAbandonFile(r.block[:8], offset)
 }
 
 func (r *recordFile) abandonFile(cause error) {
@@ -296,12 +296,12 @@ func (r *recordFile) freeEntryBlocks(e *Entry) {
 	e.blocks = e.blocks[:0]
 }
 
-func (r *recordFile) writeUnsavedCount() {
+func (r *recordFile) writeUnsavedEventCount() {
 	b := r.block[:24]
 	le.PutUint64(b, r.unsaved.Events)
 	le.PutUint64(b[8:], uint64(r.unsaved.From.UnixNano()))
 	le.PutUint64(b[16:], uint64(r.unsaved.To.UnixNano()))
-	r.writeAtOrAbandon(b, unsavedOffset)
+	r.writeAtOrAbandonFile(b, unsavedOffset)
 }
 
 // recreateFile writes a new file with all entries, which replaces the one that has the name. If the disk has no room
@@ -312,7 +312,7 @@ func (r *recordFile) recreateFile() error {
 		return err
 	}
 
-	err := r.openAndWriteAll(tmpRecordsName)
+	err := r.openAndWriteHeaderAndEntries(tmpRecordsName)
 	if err == nil {
 		err = os.Rename(r.dir.Path(tmpRecordsName), r.dir.Path(recordsName))
 	}
@@ -327,7 +327,7 @@ func (r *recordFile) recreateFile() error {
 	}
 
 	_ = os.Remove(r.dir.Path(tmpRecordsName)) // it may not exist
-	if r.openAndWriteAll(recordsName) == nil {
+	if r.openAndWriteHeaderAndEntries(recordsName) == nil {
 		return nil
 	}
 	if r.file != nil { // the next process would take half a file for a damaged one
@@ -338,8 +338,8 @@ func (r *recordFile) recreateFile() error {
 	return err
 }
 
-// openAndWriteAll opens a file as the present one, and writes everything to it.
-func (r *recordFile) openAndWriteAll(name string) error {
+// openAndWriteHeaderAndEntries opens a file as the present one, and writes everything to it.
+func (r *recordFile) openAndWriteHeaderAndEntries(name string) error {
 	f, err := r.dir.openOrCreateFile(name, 0)
 	if err != nil {
 		return err
@@ -360,9 +360,9 @@ func (r *recordFile) openAndWriteAll(name string) error {
 	copy(header, magic)
 	header = le.AppendUint16(header, uint16(len(stream)))
 	header = append(header, stream...)
-	r.writeAtOrAbandon(header, 0)
+	r.writeAtOrAbandonFile(header, 0)
 	r.writeSettledSeq(r.settled)
-	r.writeUnsavedCount()
+	r.writeUnsavedEventCount()
 
 	for _, e := range r.entryByFirstBlock {
 		if e != nil {

@@ -14,8 +14,8 @@ func (j *Journal) SaveUndecided(request *policy.Outcome, e *Entry) {
 	j.undecided[request] = e
 }
 
-// eraseUndecided reports whether the request had such a record. The caller holds j.mu.
-func (j *Journal) eraseUndecided(request *policy.Outcome) bool {
+// eraseUndecidedRequestEntry reports whether the request had such a record. The caller holds j.mu.
+func (j *Journal) eraseUndecidedRequestEntry(request *policy.Outcome) bool {
 	e := j.undecided[request]
 	if e == nil {
 		return false

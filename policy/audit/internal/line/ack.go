@@ -16,10 +16,10 @@ const (
 // writePartitionEvents writes the events for one partition of a request. topLevel is the verdict for the whole request.
 func (f *Formatter) writePartitionEvents(p *join.Partition, topLevel *join.Verdict) {
 	at := f.record.Exchange.At()
-	f.preparePolicyEffects(topLevel, p.InjectedError)
-	moreLetters := f.prepareDeadLettersField(p.Target)
-	f.prepareSharedAckFields(p)
-	f.prepareDryRuns(p.Target)
+	f.preformatPolicyEffects(topLevel, p.InjectedError)
+	moreLetters := f.preformatDeadLettersField(p.Target)
+	f.preformatSharedAckFields(p)
+	f.preformatDryRuns(p.Target)
 
 	anomalies := p.Anomalies
 	for i := range p.Acks {
@@ -41,8 +41,8 @@ func (f *Formatter) writePartitionEvents(p *join.Partition, topLevel *join.Verdi
 	}
 }
 
-// prepareSharedAckFields formats what all lines of a partition have between their number and their ranges.
-func (f *Formatter) prepareSharedAckFields(p *join.Partition) {
+// preformatSharedAckFields formats what all lines of a partition have between their number and their ranges.
+func (f *Formatter) preformatSharedAckFields(p *join.Partition) {
 	b := &f.sharedFields
 	b.truncate(0)
 	f.writeRequestTimes(b)
@@ -73,7 +73,7 @@ func (f *Formatter) writeAckEvent(a *join.Ack, anomalies []string) {
 	taken := f.out.len() - start + f.sharedFields.len() + f.effects.len() + f.deadLettersField.len() + f.dryRuns.len() +
 		tailReserveBytes
 
-	pages := f.pager.splitIntoPages(a, MaxLine-taken)
+	pages := f.pager.splitIntoLines(a, MaxLine-taken)
 	if len(pages) == 1 {
 		f.finishAckLine(a, &pages[0], anomalies)
 		return
@@ -87,7 +87,7 @@ func (f *Formatter) writeAckEvent(a *join.Ack, anomalies []string) {
 }
 
 // finishAckLine completes a line that was begun.
-func (f *Formatter) finishAckLine(a *join.Ack, p *page, anomalies []string) {
+func (f *Formatter) finishAckLine(a *join.Ack, p *ackLineRanges, anomalies []string) {
 	out := &f.out
 	out.writeRawBytes(f.sharedFields.b)
 	out.writeRawBytes(p.asked.b)
@@ -116,7 +116,7 @@ func (f *Formatter) finishAckLine(a *join.Ack, p *page, anomalies []string) {
 }
 
 // writePolicyList appends the list "policy", if it has elements: edits first, then dry runs and effects.
-func (f *Formatter) writePolicyList(edits []edit) {
+func (f *Formatter) writePolicyList(edits []policyEdit) {
 	if len(edits) == 0 && f.effects.len()+f.dryRuns.len() == 0 {
 		return
 	}

@@ -115,8 +115,8 @@ func (f *Formatter) writeGapEvent() {
 	f.endLine()
 }
 
-// writeCoverageEvent writes that a connection, or the rest of one, was not read.
-func (f *Formatter) writeCoverageEvent() {
+// writeUnreadConnectionEvent writes that a connection, or the rest of one, was not read.
+func (f *Formatter) writeUnreadConnectionEvent() {
 	at := f.record.Exchange.At()
 	if at.IsZero() {
 		at = f.now()

@@ -25,9 +25,9 @@ func (f *Formatter) writeDeadLetterReport() {
 		report.At.Wall())
 }
 
-// prepareDeadLettersField formats the field "dead_letters" for the share.ack of a partition, and returns the dead
+// preformatDeadLettersField formats the field "dead_letters" for the share.ack of a partition, and returns the dead
 // letters that do not fit. An empty list says that the request's dead letters are for other partitions.
-func (f *Formatter) prepareDeadLettersField(target record.Target) (overflow []policy.DeadLetter) {
+func (f *Formatter) preformatDeadLettersField(target record.Target) (overflow []policy.DeadLetter) {
 	f.deadLettersField.truncate(0)
 	d := f.record.Exchange.Decision
 	if d == nil || len(d.DeadLetters) == 0 {

@@ -15,9 +15,9 @@ type dryRunGroup struct {
 	records int64
 }
 
-// prepareDryRuns formats the dry runs of a partition. Each element begins with a comma. Its count is exact, but it
+// preformatDryRuns formats the dry runs of a partition. Each element begins with a comma. Its count is exact, but it
 // lists only the ranges that fit.
-func (f *Formatter) prepareDryRuns(target record.Target) {
+func (f *Formatter) preformatDryRuns(target record.Target) {
 	b := &f.dryRuns
 	b.truncate(0)
 	d := f.record.Exchange.Decision

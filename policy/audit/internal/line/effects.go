@@ -18,10 +18,10 @@ var CloseNames = [...]string{
 	policy.CloseTruncated: "truncated",
 }
 
-// preparePolicyEffects formats what policies did in addition to editing ranges: errors in the response, delays, a
+// preformatPolicyEffects formats what policies did in addition to editing ranges: errors in the response, delays, a
 // closed connection, and failures. Each element begins with a comma. injected is the error for the event's partition,
 // or nil.
-func (f *Formatter) preparePolicyEffects(topLevel *join.Verdict, injected *policy.ReplyEdit) {
+func (f *Formatter) preformatPolicyEffects(topLevel *join.Verdict, injected *policy.ReplyEdit) {
 	b := &f.effects
 	b.truncate(0)
 	d := f.record.Exchange.Decision

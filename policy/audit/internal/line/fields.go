@@ -54,15 +54,15 @@ func (f *Formatter) writeProxyActorTarget(b *jsonBuffer, partition *record.Targe
 	} else {
 		start := b.len()
 		f.writeProxyActorTargetUncached(b, &topic.ID, topicName)
-		cachePartiesJSON(actor, topic, b.b[start:])
+		cacheProxyActorTargetJSON(actor, topic, b.b[start:])
 	}
 
 	b.writeInt(`,"partition":`, int64(partition.Partition))
 	b.writeRaw("}")
 }
 
-// cachePartiesJSON keeps the text of the parties, and after it the id of the connection.
-func cachePartiesJSON(actor *record.Actor, topic record.Topic, parties []byte) {
+// cacheProxyActorTargetJSON keeps the text of the parties, and after it the id of the connection.
+func cacheProxyActorTargetJSON(actor *record.Actor, topic record.Topic, parties []byte) {
 	if len(parties)+len(actor.Names) > maxCachedBytes {
 		return
 	}

@@ -7,16 +7,17 @@ import (
 	"github.com/ackproxy/ackproxy/policy/audit/internal/join"
 )
 
-// page has what one line says about ranges: what was asked, what was forwarded instead, and which policy edited what.
-type page struct {
+// ackLineRanges has what one line says about ranges: what was asked, what was forwarded instead, and which policy
+// edited what.
+type ackLineRanges struct {
 	asked, forwarded jsonBuffer
-	edits            []edit
+	edits            []policyEdit
 	records          int64
 	size             int // bytes of all lists
 }
 
-// edit is an element of "policy": the ranges that one policy edited for one reason.
-type edit struct {
+// policyEdit is an element of "policy": the ranges that one policy edited for one reason.
+type policyEdit struct {
 	editKind
 	ranges jsonBuffer
 }
@@ -27,22 +28,22 @@ type editKind struct {
 	action               policy.Action
 }
 
-// pager distributes the ranges of an event over its lines.
-type pager struct {
-	pages []page
+// ackLineSplitter distributes the ranges of an event over its lines.
+type ackLineSplitter struct {
+	pages []ackLineRanges
 
 	// The current range, in the form of each list. forwarded and edited are empty if their list does not get it.
 	asked, forwarded, edited jsonBuffer
-	edit                     edit // the element of "policy" that gets edited, without ranges
+	edit                     policyEdit // the element of "policy" that gets edited, without ranges
 }
 
-// splitIntoPages returns at least one page. Each has at most maxBytes, or a single range.
-func (p *pager) splitIntoPages(a *join.Ack, maxBytes int) []page {
-	if cap(p.pages) > 16 {
-		p.pages = nil
+// splitIntoLines returns at least one page. Each has at most maxBytes, or a single range.
+func (s *ackLineSplitter) splitIntoLines(a *join.Ack, maxBytes int) []ackLineRanges {
+	if cap(s.pages) > 16 {
+		s.pages = nil
 	}
 
-	p.pages = p.pages[:0]
+	s.pages = s.pages[:0]
 	commas := 1
 	if len(a.Ranges) > 0 && a.Ranges[len(a.Ranges)-1].Piece != nil {
 		commas = 3 // one for each list
@@ -50,40 +51,40 @@ func (p *pager) splitIntoPages(a *join.Ack, maxBytes int) []page {
 		maxBytes++ // the first range needs no comma
 	}
 
-	current := p.addPage()
+	current := s.addLine()
 	if commas == 1 && current.tryFillWithUneditedRanges(a.Ranges, maxBytes) {
-		return p.pages
+		return s.pages
 	}
 
 	for i := range a.Ranges {
 		r := &a.Ranges[i]
-		p.formatCurrentRange(r, a.Changed)
-		size := p.currentRangeSizeOn(current) + commas
+		s.formatCurrentRange(r, a.Changed)
+		size := s.formattedRangeBytesOn(current) + commas
 		if current.size > 0 && current.size+size > maxBytes {
-			current = p.addPage()
-			size = p.currentRangeSizeOn(current) + commas
+			current = s.addLine()
+			size = s.formattedRangeBytesOn(current) + commas
 		}
 
-		p.addCurrentRangeTo(current)
+		s.appendFormattedRangeTo(current)
 		current.size += size
 		if r.Applies() {
 			current.records = join.SaturatingAdd(current.records, r.Records())
 		}
 	}
 
-	return p.pages
+	return s.pages
 }
 
 // tryFillWithUneditedRanges puts ranges that no policy has edited on an empty page. If they do not fit, it leaves the
 // page empty.
-func (p *page) tryFillWithUneditedRanges(ranges []join.Range, maxBytes int) (fits bool) {
+func (a *ackLineRanges) tryFillWithUneditedRanges(ranges []join.Range, maxBytes int) (fits bool) {
 	var records int64
 	for i := range ranges {
 		r := &ranges[i]
-		p.asked.writeCommaUnlessFirst(0)
-		p.asked.writeAckRange(r)
-		if p.asked.len() >= maxBytes {
-			p.asked.truncate(0)
+		a.asked.writeCommaUnlessFirst(0)
+		a.asked.writeAckRange(r)
+		if a.asked.len() >= maxBytes {
+			a.asked.truncate(0)
 			return false
 		}
 		if r.Applies() {
@@ -91,13 +92,13 @@ func (p *page) tryFillWithUneditedRanges(ranges []join.Range, maxBytes int) (fit
 		}
 	}
 
-	p.records = records
+	a.records = records
 	return true
 }
 
-func (p *pager) addPage() *page {
-	p.pages = slices.Grow(p.pages, 1)[:len(p.pages)+1]
-	added := &p.pages[len(p.pages)-1]
+func (s *ackLineSplitter) addLine() *ackLineRanges {
+	s.pages = slices.Grow(s.pages, 1)[:len(s.pages)+1]
+	added := &s.pages[len(s.pages)-1]
 	added.asked.truncate(0)
 	added.forwarded.truncate(0)
 	added.edits = added.edits[:0]
@@ -108,58 +109,58 @@ func (p *pager) addPage() *page {
 
 // formatCurrentRange makes r the current range. listsForwarded says that the line has its own list of what was
 // forwarded.
-func (p *pager) formatCurrentRange(r *join.Range, listsForwarded bool) {
-	p.asked.truncate(0)
-	p.forwarded.truncate(0)
-	p.edited.truncate(0)
-	p.asked.writeAckRange(r)
+func (s *ackLineSplitter) formatCurrentRange(r *join.Range, listsForwarded bool) {
+	s.asked.truncate(0)
+	s.forwarded.truncate(0)
+	s.edited.truncate(0)
+	s.asked.writeAckRange(r)
 
 	if r.Piece != nil && listsForwarded {
-		p.forwarded.writeAckRange(&join.Range{Span: join.Span{First: r.First, Last: r.Last, Type: r.Piece.Forwarded}})
+		s.forwarded.writeAckRange(&join.Range{Span: join.Span{First: r.First, Last: r.Last, Type: r.Piece.Forwarded}})
 	}
 
 	if action, edited := r.Edit(); edited {
-		p.edit = edit{editKind: editKind{
+		s.edit = policyEdit{editKind: editKind{
 			policy: r.Piece.Policy,
 			reason: r.Piece.Reason,
 			rule:   r.Piece.Rule,
 			cause:  r.Piece.Cause,
 			action: action,
 		}}
-		p.edited.writeEditedRange(r.Piece)
+		s.edited.writeEditedRange(r.Piece)
 	}
 }
 
-// currentRangeSizeOn returns how many bytes the current range would add to a page, without commas.
-func (p *pager) currentRangeSizeOn(to *page) int {
-	size := p.asked.len() + p.forwarded.len() + p.edited.len()
-	if p.edited.len() > 0 && to.findEditOfSameKind(&p.edit) == nil {
+// formattedRangeBytesOn returns how many bytes the current range would add to a page, without commas.
+func (s *ackLineSplitter) formattedRangeBytesOn(to *ackLineRanges) int {
+	size := s.asked.len() + s.forwarded.len() + s.edited.len()
+	if s.edited.len() > 0 && to.findEditOfSameKind(&s.edit) == nil {
 		var empty jsonBuffer
-		empty.writeEditAction(&p.edit)
+		empty.writeEditAction(&s.edit)
 		size += empty.len()
 	}
 	return size
 }
 
-func (p *pager) addCurrentRangeTo(to *page) {
-	to.asked.writeListElement(p.asked.b)
-	to.forwarded.writeListElement(p.forwarded.b)
-	if p.edited.len() == 0 {
+func (s *ackLineSplitter) appendFormattedRangeTo(to *ackLineRanges) {
+	to.asked.writeListElement(s.asked.b)
+	to.forwarded.writeListElement(s.forwarded.b)
+	if s.edited.len() == 0 {
 		return
 	}
-	e := to.findEditOfSameKind(&p.edit)
+	e := to.findEditOfSameKind(&s.edit)
 	if e == nil {
-		to.edits = append(to.edits, p.edit)
+		to.edits = append(to.edits, s.edit)
 		e = &to.edits[len(to.edits)-1]
 	}
-	e.ranges.writeListElement(p.edited.b)
+	e.ranges.writeListElement(s.edited.b)
 }
 
 // findEditOfSameKind returns the page's edit of the same kind, or nil. It searches from the end, because
 // adjacent ranges mostly belong to the same edit.
-func (p *page) findEditOfSameKind(like *edit) *edit {
-	for i := len(p.edits) - 1; i >= 0; i-- {
-		if e := &p.edits[i]; e.editKind == like.editKind {
+func (a *ackLineRanges) findEditOfSameKind(like *policyEdit) *policyEdit {
+	for i := len(a.edits) - 1; i >= 0; i-- {
+		if e := &a.edits[i]; e.editKind == like.editKind {
 			return e
 		}
 	}
@@ -224,7 +225,7 @@ func (b *jsonBuffer) writeEditedRange(p *policy.Piece) {
 }
 
 // writeEditAction appends an element of "policy", with a comma in front.
-func (b *jsonBuffer) writeEditAction(e *edit) {
+func (b *jsonBuffer) writeEditAction(e *policyEdit) {
 	b.writeShortString(`,{"name":`, e.policy)
 	b.writeUnescapedString(`,"action":`, join.EditNames[e.action])
 	b.writeRaw(`,"ranges":[`)

@@ -91,8 +91,8 @@ type countedSets struct {
 	expiredUnacked offsetSet
 }
 
-// addMarkers adds markers, and returns how many of them are new.
-func (c *countedOffsets) addMarkers(markers []int64) (added int64) {
+// addTxnMarkers adds markers, and returns how many of them are new.
+func (c *countedOffsets) addTxnMarkers(markers []int64) (added int64) {
 	for _, marker := range markers {
 		at, known := slices.BinarySearch(c.markers, marker)
 		if known {
@@ -101,7 +101,7 @@ func (c *countedOffsets) addMarkers(markers []int64) (added int64) {
 		c.markers = slices.Insert(c.markers, at, marker)
 		added++
 		if c.sets != nil {
-			c.sets.addMarker(marker)
+			c.sets.addTxnMarker(marker)
 		}
 	}
 
@@ -109,13 +109,13 @@ func (c *countedOffsets) addMarkers(markers []int64) (added int64) {
 	return added
 }
 
-func (s *countedSets) addMarker(offset int64) {
+func (s *countedSets) addTxnMarker(offset int64) {
 	s.acknowledged.addRange(offset, offset)
 	s.ended.addRange(offset, offset)
 }
 
-// acknowledgeMarkers records that a range was acknowledged, and returns how many markers it has.
-func (c *countedOffsets) acknowledgeMarkers(first, last int64) int64 {
+// acknowledgeTxnMarkers records that a range was acknowledged, and returns how many markers it has.
+func (c *countedOffsets) acknowledgeTxnMarkers(first, last int64) int64 {
 	markers := int64(len(offsetsInRange(c.markers, first, last)))
 	c.unackedMarkers -= markers
 	return markers
@@ -136,7 +136,7 @@ func (c *countedOffsets) getOrCreateSets() *countedSets {
 	if c.sets == nil {
 		c.sets = &countedSets{}
 		for _, marker := range c.markers {
-			c.sets.addMarker(marker)
+			c.sets.addTxnMarker(marker)
 		}
 	}
 	return c.sets

@@ -87,8 +87,8 @@ func isPlausibleRange(d *record.Delivery) bool {
 	return 0 <= d.First && d.First <= d.Last && d.Last-d.First < policy.MostCounted
 }
 
-// countRedeliveries counts redeliveries, and records the transaction markers.
-func (m *Meter) countRedeliveries(s *series, lease *record.Lease) {
+// countRedeliveriesAndSaveTxnMarkers counts redeliveries, and records the transaction markers.
+func (m *Meter) countRedeliveriesAndSaveTxnMarkers(s *series, lease *record.Lease) {
 	for i := range lease.Deliveries {
 		d := &lease.Deliveries[i]
 		if !isPlausibleRange(d) {
@@ -99,7 +99,7 @@ func (m *Meter) countRedeliveries(s *series, lease *record.Lease) {
 		markers := offsetsInRange(lease.Markers, d.First, d.Last)
 		if len(markers) > 0 {
 			m.counted.updateEntry(newDeliveryKey(s, lease.Target, d), func(c *countedOffsets) {
-				records -= c.addMarkers(markers)
+				records -= c.addTxnMarkers(markers)
 			})
 		}
 		if d.Count > 1 && records > 0 {
@@ -149,7 +149,7 @@ func hadLockExpired(lease *record.Lease, d *record.Delivery) bool {
 func (m *Meter) observeHoldTimes(s *series, exchange *record.Record, p *join.Partition, ack *join.Ack) {
 	x := &exchange.Exchange
 	// After an acknowledgement in a transaction, the lease goes on.
-	applied := ack.Verdict.State == join.Accepted && x.Carrier != policy.TxnShareAcknowledge
+	brokerApplied := ack.Verdict.State == join.Accepted && x.Carrier != policy.TxnShareAcknowledge
 	for rest := ack.Ranges; len(rest) > 0; {
 		r := rest[0].Span
 		counts := rest[0].Applies()
@@ -159,7 +159,7 @@ func (m *Meter) observeHoldTimes(s *series, exchange *record.Record, p *join.Par
 			continue
 		}
 
-		for len(rest) > 0 && continuesHoldEnd(r, &rest[0]) {
+		for len(rest) > 0 && areAdjacentAndBothEndHold(r, &rest[0]) {
 			r.Last = rest[0].Last // the three types count alike
 			rest = rest[1:]
 		}
@@ -174,16 +174,16 @@ func (m *Meter) observeHoldTimes(s *series, exchange *record.Record, p *join.Par
 			key := newDeliveryKey(s, p.Target, &d)
 			switch {
 			case ackTypeEndsHold(r.Type):
-				m.observeDeliveryHoldTime(key, exchange, &d, applied)
+				m.observeDeliveryHoldTime(key, exchange, &d, brokerApplied)
 			case r.Type == policy.Gap:
-				m.recordGapAck(key, &d, applied)
+				m.markGapOffsetsAcknowledged(key, &d, brokerApplied)
 			}
 		}
 	}
 }
 
-// continuesHoldEnd reports whether next directly follows span, and both end the hold of their records.
-func continuesHoldEnd(span join.Span, next *join.Range) bool {
+// areAdjacentAndBothEndHold reports whether next directly follows span, and both end the hold of their records.
+func areAdjacentAndBothEndHold(span join.Span, next *join.Range) bool {
 	bothEndHold := ackTypeEndsHold(span.Type) && next.Applies() && ackTypeEndsHold(next.Type)
 	return bothEndHold && span.Last < next.First && span.Last+1 == next.First
 }
@@ -192,24 +192,29 @@ func ackTypeEndsHold(typ int8) bool {
 	return typ == policy.Accept || typ == policy.Release || typ == policy.Reject
 }
 
-func (m *Meter) observeDeliveryHoldTime(key deliveryKey, exchange *record.Record, d *record.Delivery, applied bool) {
+func (m *Meter) observeDeliveryHoldTime(
+	key deliveryKey,
+	exchange *record.Record,
+	d *record.Delivery,
+	brokerApplied bool,
+) {
 	x := &exchange.Exchange
 	holds := &key.series.holds
 	held := max(0, x.Received.Sub(d.Acquired))
 
 	deadline := d.Lock
-	if applied {
+	if brokerApplied {
 		deadline += lockTolerance
 	}
 
 	late := d.Locked && held > deadline
 
 	records := d.Last - d.First + 1
-	if !applied || late || m.counted.hasEntry(key) {
+	if !brokerApplied || late || m.counted.hasEntry(key) {
 		m.counted.updateEntry(key, func(c *countedOffsets) {
 			// the entry is only about markers, which a client may acknowledge like records
-			if c.sets == nil && applied && !late {
-				records -= c.acknowledgeMarkers(d.First, d.Last)
+			if c.sets == nil && brokerApplied && !late {
+				records -= c.acknowledgeTxnMarkers(d.First, d.Last)
 				return
 			}
 			records = c.getOrCreateSets().acknowledged.addRange(d.First, d.Last)
@@ -265,14 +270,14 @@ func lockUsedRatio(x *record.Exchange, d *record.Delivery, held time.Duration) f
 	return max(0, 1-left.Seconds()/lock.Seconds())
 }
 
-// recordGapAck records offsets that the member has reported as empty.
-func (m *Meter) recordGapAck(key deliveryKey, d *record.Delivery, applied bool) {
-	if applied && !m.counted.hasEntry(key) {
+// markGapOffsetsAcknowledged records offsets that the member has reported as empty.
+func (m *Meter) markGapOffsetsAcknowledged(key deliveryKey, d *record.Delivery, brokerApplied bool) {
+	if brokerApplied && !m.counted.hasEntry(key) {
 		return
 	}
 	m.counted.updateEntry(key, func(c *countedOffsets) {
-		if applied {
-			c.acknowledgeMarkers(d.First, d.Last)
+		if brokerApplied {
+			c.acknowledgeTxnMarkers(d.First, d.Last)
 			return
 		}
 		c.getOrCreateSets().acknowledged.addRange(d.First, d.Last)

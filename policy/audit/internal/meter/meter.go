@@ -124,7 +124,7 @@ func (m *Meter) countDeliveryOrLapse(r *record.Record) {
 	if r.Lease.Lapsed {
 		m.countExpiredLocks(s, r.Actor.Member, &r.Lease)
 	} else {
-		m.countRedeliveries(s, &r.Lease)
+		m.countRedeliveriesAndSaveTxnMarkers(s, &r.Lease)
 	}
 }
 

@@ -68,9 +68,9 @@ func newFloodLimiter() *floodLimiter {
 
 func isSASLAuthenticated(r *record.Record) bool { return r.Actor.Principal.VerifiedBy == "broker" }
 
-// markConnectionIfServed marks the connection of a record, if that proves its rights. Naming another member's delivery
-// proves nothing.
-func (f *floodLimiter) markConnectionIfServed(r *record.Record, joined *join.Result) {
+// trustConnectionIfBrokerServedIt marks the connection of a record, if that proves its rights. Naming another member's
+// delivery proves nothing.
+func (f *floodLimiter) trustConnectionIfBrokerServedIt(r *record.Record, joined *join.Result) {
 	identity := r.Actor.Identity
 	if identity == nil || identity.Confirmed || identity.Conn == nil {
 		return
@@ -153,7 +153,7 @@ func (s *Sequencer) suppressIfOverRate(r *record.Record, joined *join.Result) bo
 		return false
 	}
 
-	s.flood.markConnectionIfServed(r, joined)
+	s.flood.trustConnectionIfBrokerServedIt(r, joined)
 	tier := s.classifyFloodTier(r, joined)
 	if tier == tierRelevant {
 		return false
@@ -199,13 +199,13 @@ func (s *Sequencer) countSuppressed(r *record.Record, events *tally.Tally) {
 }
 
 // saveAndReportSuppressed keeps the count in the journal, and writes its event when that is due.
-func (s *Sequencer) saveAndReportSuppressed(ending bool) {
+func (s *Sequencer) saveAndReportSuppressed(shuttingDown bool) {
 	f := s.flood
 	f.mu.Lock()
 	events := f.events
 	client := f.client
 
-	due := events.Events() > 0 && (ending || time.Since(f.reportedAt) >= minSuppressedInterval)
+	due := events.Events() > 0 && (shuttingDown || time.Since(f.reportedAt) >= minSuppressedInterval)
 	if due {
 		f.events = tally.Tally{}
 	}
@@ -218,7 +218,7 @@ func (s *Sequencer) saveAndReportSuppressed(ending bool) {
 	}
 
 	if due {
-		s.sequenceEntry(f.countEntry, nil)
+		s.convertEntryToLines(f.countEntry, nil)
 		f.countEntry = nil
 		f.savedCount = 0
 		f.reportedAt = time.Now()

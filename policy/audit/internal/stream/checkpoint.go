@@ -49,15 +49,15 @@ func (c *checkpoint) takeNewHashes(d *digests) {
 	if c.head != nil {
 		c.run.Hashes = append(c.run.Hashes, d.newHashes...)
 		c.marks = append(c.marks, d.newMarks...)
-		_ = c.offered.Store(c.offeredRun()) // the head reports a disk that fails
+		_ = c.offered.Store(c.runIncludingUnpersisted()) // the head reports a disk that fails
 	}
 
 	d.newHashes = d.newHashes[:0]
 	d.newMarks = d.newMarks[:0]
 }
 
-// advanceSafeSeq records that the lines up to a number are safe for one cursor.
-func (c *checkpoint) advanceSafeSeq(cursorIndex int, seq uint64) {
+// advancePersistedSeq records that the lines up to a number are safe for one cursor.
+func (c *checkpoint) advancePersistedSeq(cursorIndex int, seq uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 
@@ -81,14 +81,14 @@ func (c *checkpoint) advanceSafeSeq(cursorIndex int, seq uint64) {
 		c.run.Stopped = m.stop
 	}
 
-	run := c.settledRun()
+	run := c.runUpToCheckpoint()
 	if err := c.head.Store(&run); err != nil {
 		c.report(err)
 	}
 }
 
-// offeredRun returns the whole run. The caller holds c.mu.
-func (c *checkpoint) offeredRun() *journal.Run {
+// runIncludingUnpersisted returns the whole run. The caller holds c.mu.
+func (c *checkpoint) runIncludingUnpersisted() *journal.Run {
 	run := c.run
 	for _, m := range c.marks {
 		run.DigestEnds = append(run.DigestEnds, m.first-1)
@@ -96,8 +96,8 @@ func (c *checkpoint) offeredRun() *journal.Run {
 	return &run
 }
 
-// settledRun returns the run up to the checkpoint. The caller holds c.mu.
-func (c *checkpoint) settledRun() journal.Run {
+// runUpToCheckpoint returns the run up to the checkpoint. The caller holds c.mu.
+func (c *checkpoint) runUpToCheckpoint() journal.Run {
 	run := c.run
 	run.Hashes = run.Hashes[:int(c.settled+1-run.First)*sha256.Size]
 	return run
@@ -109,8 +109,8 @@ func (c *checkpoint) repairHeadFiles() error {
 	if c.head == nil || c.settled == 0 { // the file still belongs to the previous run
 		return nil
 	}
-	_ = c.offered.Repair(c.offeredRun()) // as in takeNewHashes
-	run := c.settledRun()
+	_ = c.offered.Repair(c.runIncludingUnpersisted()) // as in takeNewHashes
+	run := c.runUpToCheckpoint()
 	return c.head.Repair(&run)
 }
 

@@ -12,8 +12,8 @@ import (
 // chunkSize is the usual limit of a chunk, in bytes. A record with many lines can make one larger.
 const chunkSize = 64 << 10
 
-// chunk is a sequence of lines that wait for one sink.
-type chunk struct {
+// lineChunk is a sequence of lines that wait for one sink.
+type lineChunk struct {
 	text   []byte // nil once the lines are in the backlog
 	size   int64  // bytes that are not sent; they are the end of text
 	events uint64
@@ -33,29 +33,29 @@ type chunk struct {
 
 var chunkTextPool = sync.Pool{New: func() any { return new([chunkSize]byte) }}
 
-func newChunk() *chunk {
-	return &chunk{text: chunkTextPool.Get().(*[chunkSize]byte)[:0]}
+func newChunk() *lineChunk {
+	return &lineChunk{text: chunkTextPool.Get().(*[chunkSize]byte)[:0]}
 }
 
 // unsentLines returns the lines of a chunk in memory.
-func (c *chunk) unsentLines() []byte { return c.text[int64(len(c.text))-c.size:] }
+func (c *lineChunk) unsentLines() []byte { return c.text[int64(len(c.text))-c.size:] }
 
 // freeText ends the use of the chunk's memory.
-func (c *chunk) freeText() {
+func (c *lineChunk) freeText() {
 	if cap(c.text) == chunkSize {
 		chunkTextPool.Put((*[chunkSize]byte)(c.text[:chunkSize]))
 	}
 	c.text = nil
 }
 
-func (c *chunk) addGrant(g fair.Grant) {
+func (c *lineChunk) addGrant(g fair.Grant) {
 	if n := len(c.grants); n == 0 || !c.grants[n-1].Merge(g) {
 		c.grants = append(c.grants, g)
 	}
 }
 
 // appendChunk appends the next chunk, which is in the same place.
-func (c *chunk) appendChunk(next *chunk) {
+func (c *lineChunk) appendChunk(next *lineChunk) {
 	c.text = append(c.text, next.text...)
 	c.size += next.size
 	c.events += next.events
@@ -69,7 +69,7 @@ func (c *chunk) appendChunk(next *chunk) {
 }
 
 // recountUnsentEvents takes the lines that are sent out of the tally of a chunk in memory.
-func (c *chunk) recountUnsentEvents(stream string) {
+func (c *lineChunk) recountUnsentEvents(stream string) {
 	if c.size < int64(len(c.text)) {
 		c.tally.Reset()
 		c.tally.AddLines(c.unsentLines(), stream)
@@ -77,7 +77,7 @@ func (c *chunk) recountUnsentEvents(stream string) {
 }
 
 // saveRecoveredGaps puts the recovered gaps of a counted chunk back in the journal.
-func (c *chunk) saveRecoveredGaps(j *journal.Journal) {
+func (c *lineChunk) saveRecoveredGaps(j *journal.Journal) {
 	for _, gap := range c.recoveredGaps {
 		c.savedGaps = append(c.savedGaps, j.SaveUnqueued(gap, nil))
 	}
@@ -85,7 +85,7 @@ func (c *chunk) saveRecoveredGaps(j *journal.Journal) {
 }
 
 // eraseSavedGaps undoes saveRecoveredGaps, because the lines are safe.
-func (c *chunk) eraseSavedGaps(j *journal.Journal) {
+func (c *lineChunk) eraseSavedGaps(j *journal.Journal) {
 	for _, e := range c.savedGaps {
 		j.SaveUnqueued(nil, e)
 	}
@@ -94,7 +94,7 @@ func (c *chunk) eraseSavedGaps(j *journal.Journal) {
 }
 
 // addToLossTally adds all that is lost with the chunk.
-func (c *chunk) addToLossTally(loss *tally.Tally) {
+func (c *lineChunk) addToLossTally(loss *tally.Tally) {
 	loss.Merge(&c.tally)
 	loss.Merge(&c.reportedLosses)
 }

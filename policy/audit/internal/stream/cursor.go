@@ -36,7 +36,7 @@ type Cursor struct {
 	stream *Stream
 	index  int
 	cfg    CursorConfig
-	intake intake
+	intake sinkInbox
 	wake   chan struct{} // one token
 
 	// These are written with mu, and may be read without it.
@@ -48,8 +48,8 @@ type Cursor struct {
 	// mu guards the rest. The sequencer adds lines and persists them; the sink's goroutine removes them. Neither calls
 	// the sink while it holds mu.
 	mu            sync.Mutex
-	stored        []*chunk     // in the backlog
-	memory        []*chunk     // the counted ones come first
+	stored        []*lineChunk // in the backlog
+	memory        []*lineChunk // the counted ones come first
 	waitingBytes  int64        // bytes in both
 	consumedBytes int64        // bytes that have left both
 	flushedSeq    uint64       // the last line that the sink was given, or has lost
@@ -61,7 +61,7 @@ type Cursor struct {
 }
 
 func newCursor(s *Stream, index int, cfg CursorConfig) *Cursor {
-	c := &Cursor{stream: s, index: index, cfg: cfg, intake: intake{sink: cfg.Name}, wake: make(chan struct{}, 1)}
+	c := &Cursor{stream: s, index: index, cfg: cfg, intake: sinkInbox{sink: cfg.Name}, wake: make(chan struct{}, 1)}
 	c.intake.quota.Limit = c.capacityBytes()
 	c.health.lastProgressAt = time.Now()
 
@@ -70,7 +70,7 @@ func newCursor(s *Stream, index int, cfg CursorConfig) *Cursor {
 		earlier := fair.Owner{Connection: "earlier runs", Confirmed: true}
 		for _, part := range cfg.Backlog.CompressedExtents() {
 			if part.Text > 0 {
-				c.stored = append(c.stored, &chunk{
+				c.stored = append(c.stored, &lineChunk{
 					size:       part.Text,
 					compressed: true,
 					grants:     []fair.Grant{c.intake.quota.Charge(earlier, part.Disk)},
@@ -81,7 +81,10 @@ func newCursor(s *Stream, index int, cfg CursorConfig) *Cursor {
 
 		for c.waitingBytes < cfg.Backlog.Waiting() {
 			size := min(chunkSize, cfg.Backlog.Waiting()-c.waitingBytes)
-			c.stored = append(c.stored, &chunk{size: size, grants: []fair.Grant{c.intake.quota.Charge(earlier, size)}})
+			c.stored = append(c.stored, &lineChunk{
+				size:   size,
+				grants: []fair.Grant{c.intake.quota.Charge(earlier, size)},
+			})
 			c.waitingBytes += size
 		}
 		c.compressBacklogSegment() // an older release may have left it full of plain lines
@@ -189,10 +192,10 @@ func (c *Cursor) Advance(n int) {
 	c.loss.progressed = true
 	c.failing.Store(false)
 	c.saveLossRecord()
-	safe := c.lastSafeSeq()
+	safe := c.lastPersistedSeq()
 	c.mu.Unlock()
 
-	c.stream.checkpoint.advanceSafeSeq(c.index, safe)
+	c.stream.checkpoint.advancePersistedSeq(c.index, safe)
 	c.stream.counts.recomputeStats()
 }
 
@@ -230,7 +233,7 @@ func (c *Cursor) discardOldestBytes(n int64) {
 }
 
 // freeFirstChunk removes the first chunk of a list. The caller holds c.mu.
-func (c *Cursor) freeFirstChunk(chunks []*chunk) []*chunk {
+func (c *Cursor) freeFirstChunk(chunks []*lineChunk) []*lineChunk {
 	first := chunks[0]
 	first.freeText()
 	first.eraseSavedGaps(c.stream.cfg.Journal)

@@ -8,8 +8,8 @@ import (
 // assumedRecordBytes is the size with which a record is admitted, in bytes. Its lines are not formatted by then.
 const assumedRecordBytes = 1024
 
-// intake is the sequencer's side of a cursor. Only the sequencer uses it, so a line needs no lock.
-type intake struct {
+// sinkInbox is the sequencer's side of a cursor. Only the sequencer uses it, so a line needs no lock.
+type sinkInbox struct {
 	sink  string
 	quota fair.Quota // covers all lines that wait for the sink
 
@@ -19,18 +19,18 @@ type intake struct {
 	hasHoles bool // it has lost some since then, or that digest
 
 	// What has happened since the last flush.
-	chunks []*chunk
+	chunks []*lineChunk
 	lost   tally.Tally
 }
 
-func (in *intake) decideAdmission(owner fair.Owner) {
+func (in *sinkInbox) admitNextRecordIfWithinQuota(owner fair.Owner) {
 	in.admitted = in.quota.Admit(owner, assumedRecordBytes)
 }
 
 // hasQuarterFree reports whether a quarter of the sink's capacity is free.
-func (in *intake) hasQuarterFree() bool { return in.quota.Used() < in.quota.Limit/4*3 }
+func (in *sinkInbox) hasQuarterFree() bool { return in.quota.Used() < in.quota.Limit/4*3 }
 
-func (in *intake) addLinesOrCountLost(owner fair.Owner, lines []byte, events *tally.Tally, gap *Gap) {
+func (in *sinkInbox) addLinesOrCountLost(owner fair.Owner, lines []byte, events *tally.Tally, gap *Gap) {
 	concerned := gap != nil && (gap.Sink == "" || gap.Sink == in.sink)
 	if !in.admitted {
 		in.hasHoles = true

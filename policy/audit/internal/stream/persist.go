@@ -19,9 +19,9 @@ const (
 	fallbackBytes = 4 << 20
 )
 
-// flushIntake takes the lines and losses from the intake, up to the line seq, and persists what is due. It reports
+// flushInbox takes the lines and losses from the intake, up to the line seq, and persists what is due. It reports
 // whether the sink seems to lack only the processor.
-func (c *Cursor) flushIntake(seq uint64, now time.Time) (starved bool) {
+func (c *Cursor) flushInbox(seq uint64, now time.Time) (sinkLacksCPU bool) {
 	in := &c.intake
 	fresh := len(in.chunks) > 0
 
@@ -47,7 +47,7 @@ func (c *Cursor) flushIntake(seq uint64, now time.Time) (starved bool) {
 	unsafeBytes, since := c.unpersistedBytes()
 	mustPersist := c.cfg.Remote || unsafeBytes > c.stream.cfg.UnsafeBytes || now.Sub(since) >= persistAfter
 	if unsafeBytes > 0 && mustPersist {
-		c.moveToBacklogOrCount()
+		c.moveToBacklogOrCountAtRisk()
 	}
 
 	c.saveLossRecord()
@@ -57,18 +57,18 @@ func (c *Cursor) flushIntake(seq uint64, now time.Time) (starved bool) {
 	in.quota.Limit = c.capacityBytes()
 	c.cfg.Fill.Set(min(float64(in.quota.Used())/float64(max(in.quota.Limit, 1)), 1))
 	in.blocked = c.isBlocked(now)
-	safe := c.lastSafeSeq()
+	safe := c.lastPersistedSeq()
 	worksButLags := c.waitingBytes > min(starvedAtBytes, in.quota.Limit/16) &&
 		now.Sub(c.health.lastProgressAt) < persistAfter
-	starved = fresh && !c.cfg.Remote && worksButLags
+	sinkLacksCPU = fresh && !c.cfg.Remote && worksButLags
 	c.mu.Unlock()
 
 	if fresh {
 		c.WakeSink()
 	}
 
-	c.stream.checkpoint.advanceSafeSeq(c.index, safe)
-	return starved
+	c.stream.checkpoint.advancePersistedSeq(c.index, safe)
+	return sinkLacksCPU
 }
 
 // releaseSentCapacity frees the capacity of the lines that are sent. Only the sequencer calls it, with c.mu.
@@ -81,7 +81,7 @@ func (c *Cursor) releaseSentCapacity() {
 
 // pushMemoryChunk adds a chunk. Small ones are joined while the sink is behind, or each would keep a whole buffer. The
 // caller holds c.mu.
-func (c *Cursor) pushMemoryChunk(next *chunk) {
+func (c *Cursor) pushMemoryChunk(next *lineChunk) {
 	c.waitingBytes += next.size
 	c.memoryBytes.Add(next.size)
 	c.waitingEvents.Add(next.events)
@@ -104,9 +104,9 @@ func (c *Cursor) unpersistedBytes() (bytes int64, since time.Time) {
 	return bytes, since
 }
 
-// lastSafeSeq returns the last line up to which all are written, in the backlog, or in the loss record. The caller
+// lastPersistedSeq returns the last line up to which all are written, in the backlog, or in the loss record. The caller
 // holds c.mu.
-func (c *Cursor) lastSafeSeq() uint64 {
+func (c *Cursor) lastPersistedSeq() uint64 {
 	safe := c.flushedSeq
 	for i := len(c.memory) - 1; i >= 0 && !c.memory[i].inLossRecord; i-- {
 		safe = c.memory[i].tally.FirstSeq - 1
@@ -114,9 +114,9 @@ func (c *Cursor) lastSafeSeq() uint64 {
 	return safe
 }
 
-// moveToBacklogOrCount moves lines from memory to the backlog, and counts the rest. The caller holds c.mu, and calls
-// saveLossRecord.
-func (c *Cursor) moveToBacklogOrCount() {
+// moveToBacklogOrCountAtRisk moves lines from memory to the backlog, and counts the rest. The caller holds c.mu, and
+// calls saveLossRecord.
+func (c *Cursor) moveToBacklogOrCountAtRisk() {
 	for c.cfg.Backlog != nil && len(c.memory) > 0 {
 		first := c.memory[0]
 		c.backlogErr = c.cfg.Backlog.Append(first.unsentLines())
@@ -129,7 +129,7 @@ func (c *Cursor) moveToBacklogOrCount() {
 
 		c.memory[0] = nil
 		c.memory = c.memory[1:]
-		c.markChunkStored(first)
+		c.markChunkInBacklog(first)
 		c.compressBacklogSegment()
 	}
 
@@ -140,8 +140,8 @@ func (c *Cursor) moveToBacklogOrCount() {
 	}
 }
 
-// markChunkStored records that a chunk is in the backlog now. The caller holds c.mu.
-func (c *Cursor) markChunkStored(next *chunk) {
+// markChunkInBacklog records that a chunk is in the backlog now. The caller holds c.mu.
+func (c *Cursor) markChunkInBacklog(next *lineChunk) {
 	c.loss.changed = c.loss.changed || next.inLossRecord
 	c.memoryBytes.Add(-next.size)
 	next.freeText()
@@ -176,7 +176,7 @@ func (c *Cursor) compressBacklogSegment() {
 	}
 
 	// A chunk that reaches into the next segment is left for that one.
-	joined := &chunk{compressed: true}
+	joined := &lineChunk{compressed: true}
 	first := 0
 	end := 0
 	for ; end < len(c.stored) && c.stored[end].size <= text; end++ {
@@ -196,16 +196,16 @@ func (c *Cursor) compressBacklogSegment() {
 
 func (c *Cursor) persistAllUnsent() {
 	c.mu.Lock()
-	c.moveToBacklogOrCount()
+	c.moveToBacklogOrCountAtRisk()
 	if len(c.memory) > 0 {
 		c.memory[0].recountUnsentEvents(c.stream.cfg.ID)
 		c.loss.changed = true
 	}
 	c.saveLossRecord()
 	c.updateSizeGauges()
-	safe := c.lastSafeSeq()
+	safe := c.lastPersistedSeq()
 	c.mu.Unlock()
-	c.stream.checkpoint.advanceSafeSeq(c.index, safe)
+	c.stream.checkpoint.advancePersistedSeq(c.index, safe)
 }
 
 // capacityBytes returns how many bytes of lines may wait. The caller holds c.mu.
@@ -240,7 +240,7 @@ func (c *Cursor) repairBacklog() error {
 	err := c.cfg.Backlog.Repair()
 	c.compressBacklogSegment() // a full backlog gets no lines that would start it
 	if len(c.memory) > 0 && c.memory[0].inLossRecord {
-		c.moveToBacklogOrCount()
+		c.moveToBacklogOrCountAtRisk()
 		c.saveLossRecord()
 	}
 	return err

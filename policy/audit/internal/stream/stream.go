@@ -98,7 +98,7 @@ func (s *Stream) ReleaseSentCapacity() {
 func (s *Stream) Admit(owner fair.Owner) {
 	s.owner = owner
 	for _, c := range s.cursors {
-		c.intake.decideAdmission(owner)
+		c.intake.admitNextRecordIfWithinQuota(owner)
 	}
 	s.writeDigestAtHoleBoundary()
 }
@@ -116,7 +116,7 @@ func (s *Stream) AdmitAll() {
 func (s *Stream) AdmitTo(to *Cursor) {
 	s.owner = internalOwner
 	for _, c := range s.cursors {
-		c.intake.decideAdmission(internalOwner)
+		c.intake.admitNextRecordIfWithinQuota(internalOwner)
 	}
 	to.intake.admitted = true
 	s.writeDigestAtHoleBoundary()
@@ -186,7 +186,7 @@ func (s *Stream) Flush() {
 	now := time.Now()
 	starved := false
 	for _, c := range s.cursors {
-		starved = c.flushIntake(s.seq, now) || starved
+		starved = c.flushInbox(s.seq, now) || starved
 	}
 
 	s.counts.setHeadAndKept(s.seq, s.kept)

@@ -17,11 +17,13 @@ import (
 func openTestOutbox(t *testing.T) (*Outbox, *[]string) {
 	said := new([]string)
 	s := Open(Config{
-		Dir: t.TempDir(), Limits: spool.Options{
+		Dir: t.TempDir(),
+		Limits: spool.Options{
 			MaxBytes: 1 << 20,
 			MaxAge:   time.Hour,
 			Now:      time.Now,
-		}, Tasks: tasks.New(t.Context()),
+		},
+		Tasks:        tasks.New(t.Context()),
 		Notify:       func(text string) { *said = append(*said, text) },
 		DrainedTotal: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "drained"}, []string{"result"}),
 	})
@@ -55,8 +57,8 @@ func TestSetAsideInOrder(t *testing.T) {
 	}
 
 	d, down := &drainer{Outbox: s, queue: q}, errors.New("down")
-	outcomes := []outcome{{result: Delivered}, {err: down}, {Refused, errTopicLimit}}
-	if n, err := d.removeFinishedPrefix(entries, outcomes); n != 1 || !errors.Is(err, down) {
+	outcomes := []produceOutcome{{result: Delivered}, {err: down}, {Refused, errTopicLimit}}
+	if n, err := d.removeLeadingFinishedEntries(entries, outcomes); n != 1 || !errors.Is(err, down) {
 		t.Fatalf("removed entries: got %d, %v; want 1 and the error down", n, err)
 	}
 	if refused := testutil.ToFloat64(s.DrainedTotal.WithLabelValues(Refused)); refused != 0 || q.Waiting() != 2 {

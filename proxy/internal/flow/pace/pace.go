@@ -76,15 +76,15 @@ func (ms *Members) Inputs(key fetchlimit.MemberKey, upstream string) (p gate.Pac
 		if m.mayCauseThrottle(now) {
 			p.QuotaWait = max(0, b.nextFetchAt.Sub(now))
 		}
-		p.MoreElsewhere = m.mayShortenPoll(b) && b.lastFullAt.IsZero() && m.hasBacklog(now)
+		p.MoreElsewhere = m.mayShortenFetchWait(b) && b.lastFullAt.IsZero() && m.hasBacklog(now)
 	}
 	return p
 }
 
-// mayShortenPoll reports whether a fetch from b may get a short MaxWaitMs. It keeps a member from spinning on an idle
-// broker while it works, or while the broker with the backlog hangs. librdkafka fetches from a broker once for each
-// partition, and may begin that before the proxy has seen its acknowledgements.
-func (m *member) mayShortenPoll(b *brokerStats) bool {
+// mayShortenFetchWait reports whether a fetch from b may get a short MaxWaitMs. It keeps a member from spinning on an
+// idle broker while it works, or while the broker with the backlog hangs. librdkafka fetches from a broker once for
+// each partition, and may begin that before the proxy has seen its acknowledgements.
+func (m *member) mayShortenFetchWait(b *brokerStats) bool {
 	const maxPartitions = 100
 	return b.shortResponses == 0 || (len(m.held) == 0 && b.shortResponses < maxPartitions)
 }

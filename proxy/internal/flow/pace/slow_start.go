@@ -115,7 +115,7 @@ func (ms *Members) recordBacklogLocked(limit fetchlimit.Limit, until time.Time) 
 
 // advanceSlowStart follows each measurement. limited says that the member's limit has just held records back. The
 // result says whether slow start is abandoned for the member now. The caller holds the lock.
-func (ms *Members) advanceSlowStart(m *member, limited bool, now time.Time) (abandoned bool) {
+func (ms *Members) advanceSlowStart(m *member, limitWasReached bool, now time.Time) (abandoned bool) {
 	s := &m.slowStart
 	if !s.isActive() {
 		return false
@@ -123,7 +123,7 @@ func (ms *Members) advanceSlowStart(m *member, limited bool, now time.Time) (aba
 
 	quietTime := m.lockDuration / 6
 	switch {
-	case limited || m.holdsFullResponse():
+	case limitWasReached || m.holdsFullResponse():
 		s.limitedAt = now
 		// The first responses of any new member fill its limit, so those alone show no backlog.
 		justEnded := now.Sub(s.limit.Ended) < m.lockDuration
