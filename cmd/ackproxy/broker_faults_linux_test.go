@@ -220,7 +220,7 @@ func TestReadersWithoutALeader(t *testing.T) {
 	commands.Go(func() { q.expect("dlq inspect"+from, 1, unread["dlq.orders"], "billing") })
 
 	if report := q.expect("report -o json"+from, 0, unread["audit"], "1 accepted"); strings.Contains(report, `"ok"`) {
-		t.Errorf("an answer is ok:\n%s", report)
+		t.Errorf("report with an unreadable partition: got a check that is ok, want none:\n%s", report)
 	}
 }
 

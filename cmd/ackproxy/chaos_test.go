@@ -64,7 +64,7 @@ func TestChaosTest(t *testing.T) {
 			}
 
 			if r.OK != (c.failed == "") || r.OK != (err == nil) {
-				t.Errorf("%v, %s", err, out)
+				t.Errorf("chaos test: got ok=%v and error %v, want ok=%v and a matching exit status:\n%s", r.OK, err, c.failed == "", out)
 			}
 			if c.failed == "" {
 				return
@@ -73,7 +73,7 @@ func TestChaosTest(t *testing.T) {
 			args[4] = "text"
 			if out, _ := clitest.Command(t, args...).Output(); !strings.Contains(string(out), "FAILED  "+c.failed) ||
 				!strings.Contains(string(out), c.story) {
-				t.Errorf("the account is\n%s", out)
+				t.Errorf("text report: got\n%s\nwant the failed check %q and the story %q", out, c.failed, c.story)
 			}
 		})
 	}
@@ -91,7 +91,7 @@ func TestChaosTestStatesDuplicates(t *testing.T) {
 	} {
 		out, err := clitest.Command(t, "chaos", "test", scenario, flag, "--", consumer, "-forgetful").Output()
 		if !regexp.MustCompile(want).Match(out) || (err == nil) != (flag == "--strict") {
-			t.Errorf("%s: %v\n%s", flag, err, out)
+			t.Errorf("chaos test %s: got error %v and\n%s\nwant success=%v and a match for %q", flag, err, out, flag == "--strict", want)
 		}
 	}
 }
@@ -128,7 +128,7 @@ func TestWithoutChaos(t *testing.T) {
 	deps := func(args ...string) bool {
 		out, err := testenv.Go(t, append([]string{"list", "-deps"}, args...)...).Output()
 		if err != nil || !strings.Contains(string(out), "ackproxy/proxy\n") {
-			t.Fatalf("%v: %s", err, out)
+			t.Fatalf("go list -deps: got error %v and\n%s\nwant a list with ackproxy/proxy", err, out)
 		}
 		return strings.Contains(string(out), "ackproxy/policy/chaos\n")
 	}
@@ -137,7 +137,7 @@ func TestWithoutChaos(t *testing.T) {
 		t.Error("want policy/chaos in the default build, and not in the nochaos build")
 	}
 	if out, err := testenv.Go(t, "list", "-export", "-tags", "nochaos", ".").CombinedOutput(); err != nil {
-		t.Errorf("%v\n%s", err, out)
+		t.Errorf("compiling with the tag nochaos: %v\n%s", err, out)
 	}
 }
 

@@ -14,7 +14,7 @@ func TestCompletion(t *testing.T) {
 		status := cli.Execute(newRootCmd(), strings.Fields("completion "+shell), strings.NewReader(""),
 			&out, &diagnostics)
 		if status != want || strings.Contains(out.String(), "# "+shell+" completion") != (want == 0) {
-			t.Errorf("%q: status %d: %.80s%s", shell, status, &out, &diagnostics)
+			t.Errorf("completion %q: got status %d, want %d and a script only on success: %.80s%s", shell, status, want, &out, &diagnostics)
 		}
 	}
 }

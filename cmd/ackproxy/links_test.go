@@ -90,7 +90,7 @@ func TestLinks(t *testing.T) {
 	}
 
 	if followed < 50 {
-		t.Errorf("only %d links were found", followed)
+		t.Errorf("links checked: got %d, want at least 50", followed)
 	}
 }
 

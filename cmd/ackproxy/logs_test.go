@@ -18,7 +18,7 @@ func TestReadersOfAChangedLog(t *testing.T) {
 	for _, args := range [][]string{{"tail"}, {"explain", "orders.v1/4/1044"}} {
 		if got, want := clitest.RunWithStdin(wrapped, args...),
 			clitest.RunWithStdin(log, args...); got != want || want.Out == "" {
-			t.Errorf("%v: %+v\nwant %+v", args, got, want)
+			t.Errorf("%v on the wrapped log: got %+v\nwant the plain log's non-empty result %+v", args, got, want)
 		}
 
 		for want, changed := range map[string]string{
@@ -26,7 +26,7 @@ func TestReadersOfAChangedLog(t *testing.T) {
 			"damaged": strings.ReplaceAll(log, `"member_id":`, `"member_id"`),
 		} {
 			if got := clitest.RunWithStdin(changed, args...); !strings.Contains(got.Err, want) {
-				t.Errorf("%v: %q, want %q", args, got.Err, want)
+				t.Errorf("%v: got stderr %q, want it to contain %q", args, got.Err, want)
 			}
 		}
 	}

@@ -103,10 +103,10 @@ func TestExitStatuses(t *testing.T) {
 				t.Errorf("status %d, want %d\nout: %s\nerr: %s", r.Status, c.status, r.Out, r.Err)
 			}
 			if c.err == "" && r.Err != "" || c.out == "" && r.Out != "" {
-				t.Errorf("nothing was to be written there\nout: %s\nerr: %s", r.Out, r.Err)
+				t.Errorf("got stdout %q and stderr %q, want empty stdout=%v and empty stderr=%v", r.Out, r.Err, c.out == "", c.err == "")
 			}
 			if strings.Contains(r.Out+r.Err, "\x1b") {
-				t.Error("colour without a terminal")
+				t.Error("output has colour codes, want none without a terminal")
 			}
 		})
 	}
@@ -122,7 +122,7 @@ func TestHelp(t *testing.T) {
 	}
 	for _, c := range all {
 		if c.Example == "" || c.Short == "" || !strings.Contains(c.Example, root.Name()+" ") {
-			t.Errorf("%s: short %q, example %q", c.CommandPath(), c.Short, c.Example)
+			t.Errorf("%s: got summary %q and example %q, want both, and the program's name in the example", c.CommandPath(), c.Short, c.Example)
 		}
 	}
 }
@@ -141,7 +141,7 @@ func TestVersionJSON(t *testing.T) {
 	}
 
 	if v["kafka_schema"] != "4.4" || len(v) != 4 {
-		t.Error(r.Out)
+		t.Errorf("version JSON: got %s, want 4 keys and kafka_schema 4.4", r.Out)
 	}
 }
 
@@ -187,7 +187,7 @@ func TestNothingCanBePrinted(t *testing.T) {
 		var errs bytes.Buffer
 		if status := clitest.Execute(args, strings.NewReader(""), fullDisk{}, &errs); status != cli.StatusNo ||
 			!strings.Contains(errs.String(), "no space left") {
-			t.Errorf("%v: status %d: %s", args, status, &errs)
+			t.Errorf("%v on a full disk: got status %d and %q, want %d and \"no space left\"", args, status, &errs, cli.StatusNo)
 		}
 	}
 }

@@ -83,7 +83,7 @@ func TestNoCommitInManual(t *testing.T) {
 	released := commitsIn(table)
 	samples, err := os.ReadDir("../../e2e/compat/testdata")
 	if err != nil || len(released) == 0 {
-		t.Fatalf("the table has the commits %v; %v", released, err)
+		t.Fatalf("got released commits %v and error %v from reading the samples, want some commits and no error", released, err)
 	}
 
 	for _, sample := range samples {
@@ -127,7 +127,7 @@ func TestPagesThatOthersName(t *testing.T) {
 	}
 
 	if followed < 50 {
-		t.Errorf("only %d links were found", followed)
+		t.Errorf("links checked: got %d, want at least 50", followed)
 	}
 }
 

@@ -78,7 +78,7 @@ func TestMetricsPage(t *testing.T) {
 	t.Parallel()
 	c, report := config.Load(config.Sources{File: withAll(t, clitest.Cluster(t)), Builtins: app.Builtins()})
 	if len(report.Problems) > 0 {
-		t.Fatal(report.Problems)
+		t.Fatalf("loading the configuration: got problems %v, want none", report.Problems)
 	}
 
 	c.Chaos.Allowed = true

@@ -33,7 +33,7 @@ func TestBuiltinAudit(t *testing.T) {
 	p := clitest.Start(t, "-c", file, "--state", dir)
 	if _, metrics := p.Get("/metrics"); !strings.Contains(metrics, `ackproxy_audit_head_seq{stream="audit"}`) ||
 		!strings.Contains(metrics, `ackproxy_audit_head_seq{stream="policies.audit"}`) {
-		t.Error(metrics)
+		t.Errorf("metrics: want ackproxy_audit_head_seq for the streams audit and policies.audit, got\n%s", metrics)
 	}
 
 	c := p.Dial()
@@ -50,7 +50,7 @@ func TestBuiltinAudit(t *testing.T) {
 		text, err := os.ReadFile(path)
 		if err != nil || !strings.Contains(string(text), `"last":150391,"type":"reject"`) ||
 			!strings.Contains(string(text), `"stop"`) {
-			t.Errorf("%s: %v, %s", path, err, text)
+			t.Errorf("audit log %s: got error %v and\n%s\nwant the Reject and a stop event", path, err, text)
 		}
 	}
 }
@@ -64,10 +64,10 @@ func TestBuiltinProblems(t *testing.T) {
 		":6:11: policies[0].config.sinks[0]: the file sink has no path (write {type: file, path: /var/log/ackproxy/audit.jsonl})\n" +
 		file + ":8:51: policies[1].config.cluster.bootstrap: is missing (write [kafka-1:9092, kafka-2:9092])\n"
 	if r := clitest.InProcess(t, "validate", "-c", file); r.Status != 2 || r.Out != want {
-		t.Errorf("status %d\n%s\nwant\n%s", r.Status, r.Out, want)
+		t.Errorf("validate: got status %d and\n%s\nwant 2 and\n%s", r.Status, r.Out, want)
 	}
 	if r := clitest.InProcess(t, "run", "-c", file); r.Status != 2 || r.Err != want {
-		t.Errorf("status %d\n%s\nwant\n%s", r.Status, r.Err, want)
+		t.Errorf("run: got status %d and\n%s\nwant 2 and\n%s", r.Status, r.Err, want)
 	}
 
 	file = clitest.ConfigFile(t,
@@ -75,7 +75,7 @@ func TestBuiltinProblems(t *testing.T) {
 	want = file +
 		":5:29: policies[0].config.cluster.bootstrap[0]: \"127.0.0.1:http\": the port \"http\" is out of range (write a port of 1 to 65535)\n"
 	if r := clitest.InProcess(t, "validate", "-c", file); r.Status != 2 || r.Out != want {
-		t.Errorf("status %d\n%s\nwant\n%s", r.Status, r.Out, want)
+		t.Errorf("validate with a bad port: got status %d and\n%s\nwant 2 and\n%s", r.Status, r.Out, want)
 	}
 
 	file = clitest.ConfigFile(t,
@@ -87,14 +87,14 @@ func TestBuiltinProblems(t *testing.T) {
 
 	for _, command := range []string{"validate", "run"} {
 		if r := clitest.InProcess(t, command, "-c", file); r.Status != 2 || r.Out+r.Err != want {
-			t.Errorf("%s: status %d\n%s%s\nwant\n%s", command, r.Status, r.Out, r.Err, want)
+			t.Errorf("%s: got status %d and\n%s%s\nwant 2 and\n%s", command, r.Status, r.Out, r.Err, want)
 		}
 	}
 
 	file = clitest.ConfigFile(t, "policies: [{name: more, builtin: audit, config: {sinks: [{type: stdout}]}}]\n")
 	want = file + ":1:58: policies[0].config.sinks[0]: two sinks write to stdout (give each sink its own destination)\n"
 	if r := clitest.InProcess(t, "validate", "-c", file); r.Status != 2 || r.Out != want {
-		t.Errorf("status %d\n%s\nwant\n%s", r.Status, r.Out, want)
+		t.Errorf("validate with two stdout sinks: got status %d and\n%s\nwant 2 and\n%s", r.Status, r.Out, want)
 	}
 }
 
@@ -117,13 +117,13 @@ func TestNoPayloads(t *testing.T) {
 			want = assumedLimits(file+":2:47") + "warning: " + file + ":2:47: " + want
 		}
 		if r := clitest.InProcess(t, "validate", "-c", file); r.Status != 0 || r.Err != want || r.Out != file+": ok\n" {
-			t.Errorf("status %d, %s%s", r.Status, r.Out, r.Err)
+			t.Errorf("validate: got status %d and\n%s%s\nwant 0, ok and\n%s", r.Status, r.Out, r.Err, want)
 		}
 	}
 
 	file := clitest.ConfigFile(t, "policies: [{name: dead, builtin: dlq, config: {cluster: {bootstrap: [\"k:1\"]}}}]\n")
 	if r := clitest.InProcess(t, "validate", "-c", file); r.Status != 0 || r.Err != assumedLimits(file+":1:47") {
-		t.Errorf("status %d, %s%s", r.Status, r.Out, r.Err)
+		t.Errorf("validate: got status %d and\n%s%s\nwant 0 and only the warning about assumed limits", r.Status, r.Out, r.Err)
 	}
 }
 
@@ -160,7 +160,7 @@ func TestEndpointPolicies(t *testing.T) {
 			told.Version = 7
 
 			if err := told.ReadFrom(answer[8:]); err != nil || len(told.Brokers) != 1 {
-				t.Fatalf("%v, %+v", err, told)
+				t.Fatalf("Metadata response: got error %v and %+v, want one broker", err, told)
 			}
 
 			b := told.Brokers[0]
@@ -210,7 +210,7 @@ func TestDocumentedPolicies(t *testing.T) {
 		file := clitest.ConfigFile(t, c.text)
 		if r := clitest.InProcess(t, "plugins", "list", "-c", file, "-o", "json"); r.Status != 0 ||
 			strings.Count(r.Out, "\n") != c.want {
-			t.Errorf("status %d\n%s%s\nof\n%s", r.Status, r.Out, r.Err, c.text)
+			t.Errorf("plugins list: got status %d and\n%s%s\nwant 0 and %d policies for\n%s", r.Status, r.Out, r.Err, c.want, c.text)
 		}
 	}
 }
@@ -226,7 +226,7 @@ func TestDeadLettersPage(t *testing.T) {
 		"localhost:9092", k.ListenAddrs()[0])+
 		fmt.Sprintf("state: {dir: %q}\n", state))
 	if r := clitest.InProcess(t, "validate", "-c", file, "--online"); r.Status != 0 {
-		t.Fatalf("status %d\n%s%s", r.Status, r.Out, r.Err)
+		t.Fatalf("validate --online: got status %d, want 0\n%s%s", r.Status, r.Out, r.Err)
 	}
 
 	p := clitest.Start(t, "-c", file)
@@ -247,7 +247,7 @@ func TestDeadLettersPage(t *testing.T) {
 	for rejected := false; !rejected; {
 		fetches := member.PollFetches(ctx)
 		if ctx.Err() != nil {
-			t.Fatal("no record came")
+			t.Fatal("timed out waiting for a record to reject")
 		}
 		fetches.EachRecord(func(r *kgo.Record) { r.Ack(kgo.AckReject); rejected = true })
 	}
@@ -262,12 +262,12 @@ func TestDeadLettersPage(t *testing.T) {
 		row.Where != redrive.InTopic || row.Topic != "orders" ||
 		row.Group != "billing" || row.Reason != "client_reject" || row.Payload != "full" || row.Letters != 1 ||
 		row.Bytes != int64(len("unreadable")) {
-		t.Errorf("%v: %s%s", err, r.Out, r.Err)
+		t.Errorf("dlq inspect: got error %v and\n%s%s\nwant one full dead letter in dlq.orders, rejected by billing", err, r.Out, r.Err)
 	}
 
 	r = clitest.InProcess(t, "dlq", "redrive", "-c", file, "--topic", "dlq.orders", "--dry-run")
 	if r.Status != 0 || r.Out != "dlq.orders: 1 records read, 1 would be replayed (1 to orders)\n" {
-		t.Errorf("status %d: %s%s", r.Status, r.Out, r.Err)
+		t.Errorf("dlq redrive --dry-run: got status %d and\n%s%s\nwant 0 and one record to replay to orders", r.Status, r.Out, r.Err)
 	}
 }
 
@@ -293,11 +293,11 @@ func TestNoPlugin(t *testing.T) {
 				program, sha256.Sum256([]byte(c.script))))
 		if r := clitest.InProcess(t, "validate", "-c", file); r.Status != 2 ||
 			!strings.Contains(r.Out, file+":5:13: policies[0].plugin: ") || !strings.Contains(r.Out, c.says) {
-			t.Errorf("%s: status %d\n%s%s", what, r.Status, r.Out, r.Err)
+			t.Errorf("validate, %s: got status %d and\n%s%s\nwant 2 and %q at 5:13", what, r.Status, r.Out, r.Err, c.says)
 		}
 		if r := clitest.InProcess(t, "run", "-c", file); r.Status != 1 ||
 			!strings.Contains(r.Err, file+":4:5: policies[0]: ") || !strings.Contains(r.Err, c.says) {
-			t.Errorf("%s: status %d\n%s%s", what, r.Status, r.Out, r.Err)
+			t.Errorf("run, %s: got status %d and\n%s%s\nwant 1 and %q at 4:5", what, r.Status, r.Out, r.Err, c.says)
 		}
 	}
 }

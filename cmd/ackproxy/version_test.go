@@ -44,7 +44,7 @@ func TestOneVersion(t *testing.T) {
 
 func TestVersionOfProgram(t *testing.T) {
 	if r := clitest.InProcess(t, "version"); !strings.HasPrefix(r.Out, "ackproxy "+buildinfo.Release+"\n") {
-		t.Errorf("ackproxy version prints\n%s", r.Out)
+		t.Errorf("ackproxy version: got\n%s\nwant release %s", r.Out, buildinfo.Release)
 	}
 }
 
@@ -62,7 +62,7 @@ func TestVersionOfBuildsAndRelease(t *testing.T) {
 
 	if first := regexp.MustCompile(`(?m)^## (\S+)`).
 		FindStringSubmatch(readFromRoot(t, "CHANGELOG.md")); first[1] != buildinfo.Release {
-		t.Errorf("the changelog begins with %s", first[1])
+		t.Errorf("first release in the changelog: got %s, want %s", first[1], buildinfo.Release)
 	}
 	if !strings.Contains(readFromRoot(t, "docs/reference/compatibility.md"), "\n| "+buildinfo.Release+" |") {
 		t.Errorf("the table of releases in docs/reference/compatibility.md lacks %s", buildinfo.Release)

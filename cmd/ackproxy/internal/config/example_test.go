@@ -12,9 +12,9 @@ var example = filepath.Join("..", "..", "..", "..", "config.example.yaml")
 func TestExample(t *testing.T) {
 	c, r := Load(Sources{File: example})
 	if len(r.Problems)+len(r.Warnings) > 0 {
-		t.Fatal(lines(r.Problems), lines(r.Warnings))
+		t.Fatalf("loading the example: got problems %v and warnings %v, want none", lines(r.Problems), lines(r.Warnings))
 	}
 	if !reflect.DeepEqual(c, Defaults()) {
-		t.Errorf("the example is %+v\nthe defaults %+v", c, Defaults())
+		t.Errorf("example configuration: got %+v\nwant the defaults %+v", c, Defaults())
 	}
 }

@@ -25,7 +25,7 @@ func TestExtraPolicy(t *testing.T) {
 		problems := strings.Join(lines(r.Problems), "\n")
 		if fmt.Sprint(names) != c.names || !strings.HasPrefix(problems, c.problem) ||
 			(problems == "") != (c.problem == "") {
-			t.Errorf("%+v: %v, %s", c, names, problems)
+			t.Errorf("case %+v: got policies %v and problems %q, want %s and %q", c, names, problems, c.names, c.problem)
 		}
 	}
 }
@@ -42,7 +42,7 @@ func TestOwnPolicyKeepsPayloadOfExtraPolicy(t *testing.T) {
 				Builtins: builtins,
 			})
 		if len(got.Policies) != 1 || string(got.Policies[0].Config) != want {
-			t.Errorf("%q: %s", own, got.Policies[0].Config)
+			t.Errorf("%q: got %d policies, the first with %s, want one with %s", own, len(got.Policies), got.Policies[0].Config, want)
 		}
 	}
 }

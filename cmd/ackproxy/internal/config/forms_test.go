@@ -14,7 +14,7 @@ func TestFormsOfAFile(t *testing.T) {
 	const clean = "upstream:\n  bootstrap: [a:1, b:2]\nstate:\n  dir: é a\tb\n"
 	want, _ := load(t, clean, Sources{})
 	if want.State.Dir != "é a\tb" {
-		t.Fatalf("%q", want.State.Dir)
+		t.Fatalf("state.dir: got %q, want %q", want.State.Dir, "é a\tb")
 	}
 
 	for _, text := range []string{
@@ -25,7 +25,7 @@ func TestFormsOfAFile(t *testing.T) {
 	} {
 		for name, form := range filestest.Forms(text) {
 			if got, r := load(t, string(form), Sources{}); !reflect.DeepEqual(got, want) || len(r.Problems) > 0 {
-				t.Errorf("%s of %q: %v, %q, %v", name, text, got.Upstream.Bootstrap, got.State.Dir, lines(r.Problems))
+				t.Errorf("%s of %q: got upstream %v, state.dir %q and problems %v, want the same as from the clean file", name, text, got.Upstream.Bootstrap, got.State.Dir, lines(r.Problems))
 			}
 		}
 	}
@@ -86,11 +86,11 @@ func TestVariablesInPolicies(t *testing.T) {
 		})
 	if got := fmt.Sprintf("%s %s", c.Policies[0].Config,
 		c.Policies[1].Config); got != `{"password":"${A}","user":"1"} {"password":"${A}","user":"${A}"}` {
-		t.Error(got)
+		t.Errorf("policy settings: got %s, want only the first policy's user expanded", got)
 	}
 	if got := fmt.Sprint(lines(r.Problems)); !strings.Contains(got,
 		"c.yaml:4:34: policies[2].config.user: the variable B is not set") {
-		t.Error(got)
+		t.Errorf("problems: got %s, want one at 4:34 about the unset variable B", got)
 	}
 }
 
@@ -103,7 +103,7 @@ func TestLiteralDirectoryStaysInUse(t *testing.T) {
 		c, r := Load(Sources{File: "c.yaml", Environ: environ})
 		if c.State.Dir != "${D}/ackproxy" || len(r.Problems) > 0 ||
 			!strings.Contains(fmt.Sprint(lines(r.Warnings)), "stays in use") {
-			t.Errorf("%q, %+v", c.State.Dir, r)
+			t.Errorf("got state.dir %q and report %+v, want ${D}/ackproxy and a warning that it stays in use", c.State.Dir, r)
 		}
 	}
 }

@@ -24,7 +24,7 @@ func FuzzLoad(f *testing.F) {
 		_, r := Load(Sources{File: file, Builtins: builtins})
 		for _, p := range r.Problems {
 			if p.File == file && (p.Line < 1 || p.Problem == "") || p.File == "" {
-				t.Errorf("%q: %+v", text, p)
+				t.Errorf("loading %q: got problem %+v, want a file, a line and a text", text, p)
 			}
 		}
 	})

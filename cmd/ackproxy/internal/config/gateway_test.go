@@ -35,6 +35,6 @@ func TestGatewaySettings(t *testing.T) {
 	})
 	if got := fmt.Sprint(c.Listen.ProxyProtocol.Prefixes(), c.Listen.Limits.Total,
 		r.Problems); got != "[10.0.0.0/8 ::1/128] 7 []" {
-		t.Error(got)
+		t.Errorf("PROXY prefixes, connection limit and problems: got %s, want [10.0.0.0/8 ::1/128] 7 []", got)
 	}
 }

@@ -46,7 +46,7 @@ func TestRaw(t *testing.T) {
 		Sources{Builtins: map[string]Builtin{"any": {Check: func(*Policy, *Config) error { return nil }}}})
 	want := `{"1":["kafka:9092",16,1.5,true,null,"yes"],"a":["kafka:9092",16,1.5,true,null,"yes"],"t":"text\n"}`
 	if len(r.Problems) > 0 || len(c.Policies) != 1 || string(c.Policies[0].Config) != want {
-		t.Errorf("%v\nwant %v\n%v", c.Policies, want, lines(r.Problems))
+		t.Errorf("policies: got %v\nwant one with the settings %v\nproblems: %v", c.Policies, want, lines(r.Problems))
 	}
 
 	_, r = load(t,
@@ -54,7 +54,7 @@ func TestRaw(t *testing.T) {
 			"c: &c [*b,*b,*b,*b,*b,*b,*b,*b,*b,*b], d: &d [*c,*c,*c,*c,*c,*c,*c,*c,*c,*c], e: &e [*d,*d,*d,*d,*d,*d,*d,*d,*d,*d]}}]\n",
 		Sources{})
 	if got := strings.Join(lines(r.Problems), "\n"); !strings.Contains(got, "there are more than 100000 values") {
-		t.Error(got)
+		t.Errorf("problems with nested aliases: got %q, want one about more than 100000 values", got)
 	}
 }
 
@@ -209,13 +209,13 @@ func TestPrecedence(t *testing.T) {
 		Flags:   []Flag{{"--broker-ports", "listen.broker_ports.base", "3000"}},
 	})
 	if len(r.Problems)+len(r.Warnings) > 0 {
-		t.Fatal(lines(r.Problems), lines(r.Warnings))
+		t.Fatalf("got problems %v and warnings %v, want none", lines(r.Problems), lines(r.Warnings))
 	}
 	if c.Drain.Timeout != 2*time.Second || c.Log.Level != "error" || c.Listen.BrokerPorts.Base != 3000 {
-		t.Errorf("got drain %v, level %v, base %v", c.Drain.Timeout, c.Log.Level, c.Listen.BrokerPorts.Base)
+		t.Errorf("got drain timeout %v, log level %v and base port %v, want 2s, error and 3000", c.Drain.Timeout, c.Log.Level, c.Listen.BrokerPorts.Base)
 	}
 	if !slices.Equal(c.Upstream.Bootstrap, []settings.HostPort{"env:1", "env:2"}) {
-		t.Errorf("upstream %v", c.Upstream.Bootstrap)
+		t.Errorf("upstream: got %v, want [env:1 env:2]", c.Upstream.Bootstrap)
 	}
 
 	if c.State.Dir != Defaults().State.Dir {
@@ -266,7 +266,7 @@ func TestReplacedList(t *testing.T) {
 		_, r := load(t, file, s)
 		want += ": the upstream 127.0.0.1:19092 is the proxy's own listener (write the address of a broker)"
 		if got := strings.Join(lines(r.Problems), "\n"); got != want {
-			t.Errorf("%s\nwant %s", got, want)
+			t.Errorf("problems: got %s\nwant %s", got, want)
 		}
 	}
 }
@@ -289,7 +289,7 @@ func TestEnvironmentHints(t *testing.T) {
 		_, r := load(t, "", Sources{Environ: []string{variable}})
 		if got := strings.Join(lines(r.Warnings), "\n"); !strings.HasSuffix(got, want) || (got == "") != (want == "") ||
 			len(r.Problems) > 0 {
-			t.Errorf("%s: %q\nwant %s", variable, got, want)
+			t.Errorf("%s: got warnings %q and problems %v, want the suffix %q and no problems", variable, got, lines(r.Problems), want)
 		}
 	}
 }
@@ -316,7 +316,7 @@ func TestAuditFlagReplacesSinks(t *testing.T) {
 	} {
 		got, r := load(t, "audit: {sinks: [{type: file, path: /a}]}\n", Sources{Audit: c.flags})
 		if len(r.Problems) > 0 || !slices.Equal(got.Audit.Sinks, c.want) {
-			t.Errorf("--audit %v: %v, %v", c.flags, got.Audit.Sinks, lines(r.Problems))
+			t.Errorf("--audit %v: got sinks %v and problems %v, want %v and no problems", c.flags, got.Audit.Sinks, lines(r.Problems), c.want)
 		}
 	}
 }
@@ -326,7 +326,7 @@ func TestAdvertiseWarning(t *testing.T) {
 	want := "c.yaml:1:21: listen.bootstrap: the proxy listens on 0.0.0.0, but clients are told to connect to 127.0.0.1 " +
 		"(if clients run on other hosts, set listen.advertise to a name that they can reach)"
 	if got := strings.Join(lines(r.Warnings), "\n"); got != want || len(r.Problems) > 0 {
-		t.Errorf("warnings %q, problems %v", got, lines(r.Problems))
+		t.Errorf("got warnings %q and problems %v, want %q and no problems", got, lines(r.Problems), want)
 	}
 }
 
@@ -340,7 +340,7 @@ func TestUnreadableFile(t *testing.T) {
 		_, r := Load(Sources{File: file})
 		want := file + ": the file cannot be read: " + why + " (give an existing file with -c, or none)"
 		if got := strings.Join(lines(r.Problems), "\n"); got != want {
-			t.Errorf("got %q, want %q", got, want)
+			t.Errorf("problems: got %q, want %q", got, want)
 		}
 	}
 }

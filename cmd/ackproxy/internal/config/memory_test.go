@@ -23,14 +23,14 @@ func fit(t *testing.T, text string, limit int64, environ ...string) (Config, []d
 	builtins := map[string]Builtin{"dlq": {Decides: true, Check: func(*Policy, *Config) error { return nil }}}
 	c, r := load(t, text, Sources{Memory: ContainerLimit(limit * mib), Builtins: builtins, Environ: environ})
 	if len(r.Problems) > 0 {
-		t.Fatal(lines(r.Problems))
+		t.Fatalf("loading the configuration: got problems %v, want none", lines(r.Problems))
 	}
 
 	var letters []dlq.Config
 	for _, p := range c.Policies {
 		parsed, err := dlq.ParseWithUpstream(p.Config, c.Upstream.Client())
 		if err != nil {
-			t.Fatalf("%s in %d MiB: %v", p.Config, limit, err)
+			t.Fatalf("parsing the DLQ settings %s, fitted to %d MiB: %v", p.Config, limit, err)
 		}
 		letters = append(letters, parsed)
 	}
@@ -62,7 +62,7 @@ func TestBudgetsFitEveryLimit(t *testing.T) {
 			}
 
 			if sum > ContainerLimit(limit*mib).bytesForBudgets() || warnings != "" {
-				t.Errorf("%q in %d MiB: the budgets are %d MiB; %s", text, limit, sum/mib, warnings)
+				t.Errorf("%q in %d MiB: got budgets of %d MiB and warnings %q, want them to fit without warnings", text, limit, sum/mib, warnings)
 			}
 		}
 	}
@@ -73,7 +73,7 @@ func TestBudgetsThatFitStay(t *testing.T) {
 		c, letters, _ := fit(t, text, limit)
 		if c.Protocol != Defaults().Protocol || c.Memory.Lowered != nil ||
 			len(letters) > 0 && (letters[0].MaxRecord != 32*mib || c.Policies[0].Timeout != 0) {
-			t.Errorf("%q in %d MiB: %+v, %+v", text, limit, c.Protocol, c.Memory)
+			t.Errorf("%q in %d MiB: got protocol %+v and memory %+v, want unchanged budgets and timeout", text, limit, c.Protocol, c.Memory)
 		}
 	}
 
@@ -81,7 +81,7 @@ func TestBudgetsThatFitStay(t *testing.T) {
 	if c, _, warnings := fit(t, withDLQ("cluster: {bootstrap: [k:1]}"),
 		512); c.Protocol.KeepRecords <= defaultFetchBytes || c.Protocol.MaxBuffered/4 <= defaultFetchBytes ||
 		warnings != "" {
-		t.Errorf("%+v, %s", c.Protocol, warnings)
+		t.Errorf("in 512 MiB: got protocol %+v and warnings %q, want budgets above a default fetch and no warnings", c.Protocol, warnings)
 	}
 }
 
@@ -91,7 +91,7 @@ func TestTimeToFetchAgain(t *testing.T) {
 		"policies: [{name: a, builtin: dlq, timeout: 3s}]": 3 * time.Second,
 	} {
 		if c, _, _ := fit(t, text, 64); c.Policies[0].Timeout != want {
-			t.Errorf("%s: the timeout is %v", text, c.Policies[0].Timeout)
+			t.Errorf("%s: got timeout %v, want %v", text, c.Policies[0].Timeout, want)
 		}
 	}
 }
@@ -123,7 +123,7 @@ func TestBudgetsThatCannotFit(t *testing.T) {
 
 	c, letters, _ := fit(t, "protocol: {max_buffered: 256MiB}\n"+withDLQ(""), 256)
 	if c.Protocol.MaxBuffered != 256*mib || letters[0].MaxRecord < 8*mib {
-		t.Errorf("max_buffered is %d, max_record %d", c.Protocol.MaxBuffered, letters[0].MaxRecord)
+		t.Errorf("got max_buffered %d and max_record %d, want 256 MiB and at least 8 MiB", c.Protocol.MaxBuffered, letters[0].MaxRecord)
 	}
 }
 
@@ -176,7 +176,7 @@ func TestMemoryLimit(t *testing.T) {
 
 	torn := errors.New("a torn file")
 	if got, err := memoryLimit(failing(torn), 700*mib); got.Go != 700*mib || !errors.Is(err, torn) {
-		t.Errorf("%#v, %v", got, err)
+		t.Errorf("memoryLimit with an unreadable cgroup: got %#v and error %v, want 700 MiB and the read error", got, err)
 	}
 }
 
@@ -186,7 +186,7 @@ func TestStockPluginSharesTheLimit(t *testing.T) {
 		m := c.Memory
 		fits := m.Stock["a"] > letters[0].MostMemory() && m.Proxy > c.Protocol.MaxBuffered+c.Protocol.KeepRecords
 		if !fits || m.Proxy+m.Stock["a"] != ContainerLimit(limit*mib).Go || warnings != "" {
-			t.Errorf("%d MiB: %+v %s", limit, m, warnings)
+			t.Errorf("in %d MiB: got %+v and warnings %q, want shares that cover their budgets and add up to the limit", limit, m, warnings)
 		}
 	}
 }

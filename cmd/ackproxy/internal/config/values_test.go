@@ -15,7 +15,7 @@ func TestSettings(t *testing.T) {
 		if s.Default != "" {
 			c, r := Load(Sources{Environ: []string{s.Env + "=" + s.Default}})
 			if len(r.Problems) > 0 || !reflect.DeepEqual(c, Defaults()) {
-				t.Errorf("%s=%s: %v, %+v", s.Env, s.Default, lines(r.Problems), c)
+				t.Errorf("%s=%s: got problems %v and %+v, want no problems and the defaults", s.Env, s.Default, lines(r.Problems), c)
 			}
 		}
 
@@ -29,12 +29,12 @@ func TestSettings(t *testing.T) {
 		alone := strings.Contains(s.Path, ".tls.") && len(r.Problems) == 1 &&
 			strings.Contains(r.Problems[0].Problem, "TLS")
 		if !alone && (len(r.Problems) != 1 || r.Problems[0].Key != s.Env) || r.Problems[0].Hint == "" {
-			t.Errorf("%s: %v, %+v", s.Env, lines(r.Problems), c)
+			t.Errorf("invalid %s: got problems %v, want one that names the variable and has a hint; configuration: %+v", s.Env, lines(r.Problems), c)
 		}
 	}
 
 	if len(names) < 20 || !slices.Contains(names, "ACKPROXY_LISTEN_BROKER_PORTS_BASE") ||
 		!slices.Contains(names, "ACKPROXY_PROTOCOL_TXN_SHARE_ACKNOWLEDGE_API_KEY") {
-		t.Errorf("missing from %v", names)
+		t.Errorf("variables: got %v, want at least 20, including the base port and the TxnShareAcknowledge key", names)
 	}
 }

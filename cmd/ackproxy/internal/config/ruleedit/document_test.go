@@ -90,7 +90,7 @@ func TestPauseAndResumeLeaveNoTrace(t *testing.T) {
 				for _, order := range [][2]*Entry{{one, other}, {other, one}} {
 					resumed := edit(edit(paused.Without(order[0].Name)).Without(order[1].Name))
 					if !bytes.Equal(resumed.Bytes, original.Bytes) {
-						t.Errorf("got\n%s\nafter\n%s\nwant\n%s", resumed.Bytes, paused.Bytes, original.Bytes)
+						t.Errorf("rules after resuming: got\n%s\nfrom the paused\n%s\nwant the original\n%s", resumed.Bytes, paused.Bytes, original.Bytes)
 					}
 				}
 			})
@@ -125,7 +125,7 @@ func TestReplacementKeepsPlaceAndComments(t *testing.T) {
 	} {
 		if got := edit(edit(Parse([]byte(text))).
 			Replace(must[*Entry](t)(ParseEntry(rule)))); string(got.Bytes) != want {
-			t.Errorf("got %q, want %q", got.Bytes, want)
+			t.Errorf("rules after Replace: got %q, want %q", got.Bytes, want)
 		}
 	}
 }

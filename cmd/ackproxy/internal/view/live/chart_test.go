@@ -24,7 +24,7 @@ func TestLabelsOfLimits(t *testing.T) {
 			Members: []event.LimitedMember{{ClientID: "worker-1"}},
 		}
 		if got := limitLabel(&l); got != want {
-			t.Errorf("got %q, want %q", got, want)
+			t.Errorf("limitLabel: got %q, want %q", got, want)
 		}
 		report.Limits = append(report.Limits, l)
 	}

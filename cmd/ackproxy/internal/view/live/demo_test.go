@@ -25,7 +25,7 @@ func TestPageMatchesAudit(t *testing.T) {
 		t.Fatalf("demo: got error %v and result %+v, want a match", err, result)
 	}
 	if n := result.Acks.Accept + result.Acks.Release + result.Acks.Reject; int(n) < testenv.Rounds(50_000, 10_000) {
-		t.Fatalf("only %d acknowledgements", n)
+		t.Fatalf("acknowledgements: got %d, want at least %d", n, testenv.Rounds(50_000, 10_000))
 	}
 
 	live.CompareWithExplain(t, &lines)

@@ -66,14 +66,14 @@ func TestBlockedPartition(t *testing.T) {
 		t.Errorf("note: got %+v, want 500 records blocked by offset 0 since the start", n)
 	}
 	if notes := attention(t, feedOf(t, lines...), withLag(1), after(1201)); len(notes) > 0 {
-		t.Errorf("a long job with nothing behind it: %+v", notes)
+		t.Errorf("notes for a long job with nothing behind it: got %+v, want none", notes)
 	}
 
 	// The page, and not the proxy, has lost its connection.
 	cutOff := Config{Connected: func() bool { return false }}
 	if kinds := kindsOf(attention(t, feedOf(t, lines...), cutOff, after(1300))); !slices.Contains(kinds, "blocked") ||
 		slices.Contains(kinds, "log_incomplete") {
-		t.Errorf("without new lines: %q", kinds)
+		t.Errorf("note kinds while disconnected: got %q, want blocked and no log_incomplete", kinds)
 	}
 }
 
@@ -91,7 +91,7 @@ func TestGapsAreFindings(t *testing.T) {
 	f := feedOf(t, p.Written()...)
 	if got, want := kindsOf(attention(t, f, silent, after(20))),
 		[]string{"log_incomplete", "log_incomplete", "audit_gap"}; !slices.Equal(got, want) {
-		t.Errorf("%q, want %q", got, want)
+		t.Errorf("note kinds: got %q, want %q", got, want)
 	}
 	if got := attention(t, f, silent, after(20).Add(FindingsWindow)); len(got) > 0 {
 		t.Errorf("notes after the findings window: got %+v, want none", got)

@@ -17,7 +17,7 @@ func TestPageBeginsWithAPauseAndNamesRules(t *testing.T) {
 
 	notes := attention(t, feedOf(t, p.Lines()...), Config{}, after(100))
 	if want := []string{"deliveries_limited", "lost", "limited", "rule_acted"}; !slices.Equal(kindsOf(notes), want) {
-		t.Fatalf("got %+v, want %q", notes, want)
+		t.Fatalf("notes: got %+v, want the kinds %q", notes, want)
 	}
 	if !strings.HasPrefix(notes[0].Text, "Policy dlq is down") ||
 		!strings.HasPrefix(notes[3].Text, "Rule retry delayed") {

@@ -75,13 +75,13 @@ func TestNoViewers(t *testing.T) {
 		time.Sleep(2 * feedLinger)
 		l.removeViewer()
 		if !watched(l) {
-			t.Error("there is no model while somebody looks")
+			t.Error("the feed has stopped, want it to run while there is a viewer")
 		}
 
 		time.Sleep(feedLinger + 2*time.Second)
 		synctest.Wait()
 		if watched(l) {
-			t.Error("the model is there when nobody looks")
+			t.Error("the feed still runs, want it stopped after the last viewer has left")
 		}
 	})
 }
@@ -130,10 +130,10 @@ func TestStream(t *testing.T) {
 	for open.Runs == nil {
 		parts := next()
 		if parts == nil {
-			t.Fatal("the stream has ended")
+			t.Fatal("the stream ended before it sent the open window's ranges")
 		}
 		if parts["proxy"] != nil {
-			t.Error("what has not changed is sent again")
+			t.Error("the unchanged part \"proxy\" was sent again, want it only once")
 		}
 
 		if parts["open"] != nil {
@@ -167,8 +167,7 @@ func TestUnprovenClaims(t *testing.T) {
 			t.Fatal(err)
 		}
 		if m.addEvent(e); m.windows.Len()+m.members.Len()+len(m.rates.errors)+len(m.notes) > 0 {
-			t.Errorf("%d: %d windows, %d members, errors %v, notes %v",
-				i, m.windows.Len(), m.members.Len(), m.rates.errors, m.notes)
+			t.Errorf("unconfirmed event %d: got %d windows, %d members, errors %v and notes %v, want none", i, m.windows.Len(), m.members.Len(), m.rates.errors, m.notes)
 		}
 	}
 }
@@ -217,10 +216,10 @@ func TestWindowIsBounded(t *testing.T) {
 	w := m.windows.Values()[0]
 	if first, last := w.unsettledBounds(m.storyScope(w)); last-first > maxWindowRecords || m.size != len(w.ranges) ||
 		len(w.ranges) > maxWindowRecords/100+1 {
-		t.Errorf("%d to %d in %d runs, %d counted", first, last, len(w.ranges), m.size)
+		t.Errorf("window: got offsets %d to %d in %d ranges and model size %d, want it within maxWindowRecords and each range counted", first, last, len(w.ranges), m.size)
 	}
 	if !slices.IsSortedFunc(w.ranges, func(a, b deliveryRange) int { return int(a.first - b.first) }) {
-		t.Error("runs are not ascending")
+		t.Error("the window's ranges are out of order, want ascending offsets")
 	}
 }
 
@@ -239,7 +238,7 @@ func TestRuns(t *testing.T) {
 	text, err := json.Marshal(m.windowView(m.windows.Values()[0], b.now).Runs)
 	if want := `[[1,3,"accepted",1],[4,4,"accepted",2],[5,5,"unknown",0],[6,7,"acquired",1,0,9000],[8,8,"acquired",1,0,9000],[9,9,"unknown",1]]`; err != nil ||
 		string(text) != want {
-		t.Errorf("%v, %s, want %s", err, text, want)
+		t.Errorf("ranges as JSON: got error %v and %s, want %s", err, text, want)
 	}
 }
 
@@ -257,7 +256,7 @@ func TestRatesOfGroup(t *testing.T) {
 
 	for filter, want := range map[string]float64{"": 4, "orders": 4, "h": 2} {
 		if got := m.ratesView(filter, b.now.Add(rateStep)).Series["accept"]; len(got) != 1 || got[0] != want {
-			t.Errorf("%q: %v, want %v", filter, got, want)
+			t.Errorf("Accept rates for the filter %q: got %v, want [%v]", filter, got, want)
 		}
 	}
 }

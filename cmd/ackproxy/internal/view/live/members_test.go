@@ -33,7 +33,7 @@ func TestAgeAcrossRenewals(t *testing.T) {
 		want := fmt.Sprintf(`[[0,0,"acquired",1,0,%d,0,false,%d]]`, after(1200+logtest.SidecarLock).UnixMilli(),
 			logtest.Start.UnixMilli())
 		if err != nil || string(runs) != want {
-			t.Errorf("%s: %s, %v, want %s", name, runs, err, want)
+			t.Errorf("%s: got ranges %s and error %v, want %s", name, runs, err, want)
 		}
 	}
 }
@@ -66,22 +66,22 @@ func TestAllMembersWithRates(t *testing.T) {
 
 	s := m.cachedOverview(after(120))
 	if all := s.filterGroups(""); len(clientsOf(all)) != 50 || all.Members != 50 || all.Omitted != 0 {
-		t.Errorf("%d of %d members", len(clientsOf(all)), all.Members)
+		t.Errorf("got %d of %d members and Omitted=%d, want all 50", len(clientsOf(all)), all.Members, all.Omitted)
 	}
 
 	for filter, want := range map[string]string{"pod-7": "map[accept:1.5 reject:0.5]", "POD-8": "map[accept:2]"} {
 		list := s.filterGroups(filter).Rows[0].List
 		if len(list) != 1 || fmt.Sprint(list[0].Rates) != want {
-			t.Errorf("%s: %+v, want %s", filter, list, want)
+			t.Errorf("members for the filter %s: got %+v, want one with the rates %s", filter, list, want)
 		}
 	}
 
 	if n := len(clientsOf(s.filterGroups("orders/0"))); n != 50 {
-		t.Errorf("%d members with the filter for a partition", n)
+		t.Errorf("members for a partition filter: got %d, want 50", n)
 	}
 	if idle := m.cachedOverview(after(300)).filterGroups("pod-7").Rows[0].List[0]; len(idle.Rates) != 0 ||
 		idle.Idle < 180_000 {
-		t.Errorf("three minutes later: %+v", idle)
+		t.Errorf("member after three minutes: got %+v, want no rates and at least 180 s idle", idle)
 	}
 }
 
@@ -95,10 +95,10 @@ func TestSearchReachesOmittedGroups(t *testing.T) {
 
 	s := m.cachedOverview(after(1))
 	if all := s.filterGroups(""); all.Omitted != 5 || slices.Contains(clientsOf(all), "pod-54") {
-		t.Errorf("%d omitted: %q", all.Omitted, clientsOf(all))
+		t.Errorf("got %d omitted groups and clients %q, want 5 and no pod-54", all.Omitted, clientsOf(all))
 	}
 	if found := clientsOf(s.filterGroups("group-54")); !slices.Equal(found, []string{"pod-54"}) {
-		t.Errorf("the search finds %q", found)
+		t.Errorf("search for group-54: got %q, want pod-54", found)
 	}
 }
 
@@ -144,13 +144,12 @@ func TestExplainWithoutEvents(t *testing.T) {
 			err := json.Unmarshal(body, &answer)
 			if err != nil || len(answer.Events) != events || answer.EventCount != len(lines) ||
 				events == 0 && len(body) > 16<<10 {
-				t.Errorf("%s%s: %d bytes, %d of %d events, %v",
-					name, parameter, len(body), len(answer.Events), answer.EventCount, err)
+				t.Errorf("explain %s%s: got %d bytes, %d of %d events and error %v, want %d of %d events, and at most 16 KiB without events", name, parameter, len(body), len(answer.Events), answer.EventCount, err, events, len(lines))
 			}
 
 			if d := answer.Deliveries[0]; name == "renewals" &&
 				(d.HeldMs != 0 || d.Renewals != 500 || !d.Until.Equal(after(500+logtest.SidecarLock))) {
-				t.Errorf("a delivery that lasts: %+v", d)
+				t.Errorf("open delivery: got %+v, want no hold time, 500 renewals and a lock from the last renewal", d)
 			}
 		}
 

@@ -71,7 +71,7 @@ func TestForgottenRecords(t *testing.T) {
 
 	p.Deliver(20, 0, 9, 1)
 	if m, v := viewOf(t, p.Written()...); v.InFlight != 10 || v.End != 9 || m.size != 1 {
-		t.Errorf("after a reset: %d in flight up to %d, size %d", v.InFlight, v.End, m.size)
+		t.Errorf("after a reset: got %d in flight up to offset %d and size %d, want 10, 9 and 1", v.InFlight, v.End, m.size)
 	}
 }
 
@@ -108,7 +108,7 @@ func TestNotes(t *testing.T) {
 
 	if want := []string{"chaos_armed lock-expiry", "anomaly g", "payload_missing g",
 		"policy_failed g"}; !slices.Equal(got, want) {
-		t.Errorf("%q, want %q", got, want)
+		t.Errorf("notes: got %q, want %q", got, want)
 	}
 }
 
@@ -136,12 +136,12 @@ func TestNeverCatchesUp(t *testing.T) {
 		l.ServeHTTP(w, httptest.NewRequestWithContext(ctx, "GET", "/live", nil))
 		if first, _, _ := strings.Cut(w.Body.String(), "\n"); !strings.Contains(first, `"behind":1`) ||
 			!strings.Contains(first, `"windows"`) {
-			t.Errorf("the first event is %q", first)
+			t.Errorf("first event: got %q, want windows and how far the page is behind", first)
 		}
 
 		before := log.batches.Load()
 		if time.Sleep(2 * feedLinger); log.batches.Load() > before+1 {
-			t.Errorf("%d batches were read without a viewer", log.batches.Load()-before)
+			t.Errorf("batches read without a viewer: got %d, want at most 1", log.batches.Load()-before)
 		}
 	})
 }

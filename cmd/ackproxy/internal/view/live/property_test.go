@@ -138,6 +138,6 @@ func TestAnyOrderOfFiles(t *testing.T) {
 	}
 
 	if len(seen) != 6 {
-		t.Errorf("not all states were tried: %v", seen)
+		t.Errorf("states covered: got %v, want 6", seen)
 	}
 }

@@ -85,7 +85,7 @@ func TestRulesInForceSayOnlyWhatIsKnown(t *testing.T) {
 			Proxies: c.proxies,
 		}, "billing"))
 		if err != nil || string(got) != c.want {
-			t.Errorf("%s: got %s, %v\nwant %s", name, got, err, c.want)
+			t.Errorf("rules view, %s: got %s and error %v\nwant %s", name, got, err, c.want)
 		}
 	}
 }

@@ -135,6 +135,6 @@ func TestProxiesOfOtherGroupsShowOnlyIfTheyNeedALook(t *testing.T) {
 	}
 
 	if got, want := strings.Join(names, " "), "silent own"; got != want {
-		t.Errorf("got %q, want %q", got, want)
+		t.Errorf("proxies shown: got %q, want %q", got, want)
 	}
 }

@@ -83,7 +83,7 @@ func (d *diary) compare(t *testing.T, m *model, all bool) map[story.State]int {
 				HighestCounts: map[string]int{key.group: d.highest},
 			})
 			if len(told) != 1 {
-				t.Fatalf("%d stories of %v/%d", len(told), key, offset)
+				t.Fatalf("got %d stories for %v/%d, want 1", len(told), key, offset)
 			}
 
 			state, ok := shown[offset]
@@ -251,7 +251,7 @@ func TestPageAgreesWithExplain(t *testing.T) {
 			}
 
 			if t.Failed() {
-				t.Fatalf("seed %d:\n%s", seed, strings.Join(log, "\n"))
+				t.Fatalf("the page differs from explain with seed %d; audit log:\n%s", seed, strings.Join(log, "\n"))
 			}
 		}
 	}
