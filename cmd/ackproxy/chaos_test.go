@@ -64,7 +64,8 @@ func TestChaosTest(t *testing.T) {
 			}
 
 			if r.OK != (c.failed == "") || r.OK != (err == nil) {
-				t.Errorf("chaos test: got ok=%v and error %v, want ok=%v and a matching exit status:\n%s", r.OK, err, c.failed == "", out)
+				t.Errorf("chaos test: got ok=%v and error %v, want ok=%v and a matching exit status:\n%s",
+					r.OK, err, c.failed == "", out)
 			}
 			if c.failed == "" {
 				return
@@ -91,7 +92,8 @@ func TestChaosTestStatesDuplicates(t *testing.T) {
 	} {
 		out, err := clitest.Command(t, "chaos", "test", scenario, flag, "--", consumer, "-forgetful").Output()
 		if !regexp.MustCompile(want).Match(out) || (err == nil) != (flag == "--strict") {
-			t.Errorf("chaos test %s: got error %v and\n%s\nwant success=%v and a match for %q", flag, err, out, flag == "--strict", want)
+			t.Errorf("chaos test %s: got error %v and\n%s\nwant success=%v and a match for %q",
+				flag, err, out, flag == "--strict", want)
 		}
 	}
 }

@@ -14,7 +14,8 @@ func TestCompletion(t *testing.T) {
 		status := cli.Execute(newRootCmd(), strings.Fields("completion "+shell), strings.NewReader(""),
 			&out, &diagnostics)
 		if status != want || strings.Contains(out.String(), "# "+shell+" completion") != (want == 0) {
-			t.Errorf("completion %q: got status %d, want %d and a script only on success: %.80s%s", shell, status, want, &out, &diagnostics)
+			t.Errorf("completion %q: got status %d, want %d and a script only on success: %.80s%s",
+				shell, status, want, &out, &diagnostics)
 		}
 	}
 }

@@ -57,7 +57,8 @@ func TestDamagedPart(t *testing.T) {
 				cli.Execute(newRootCmd(), append(strings.Fields(command), part, good),
 					strings.NewReader(""), &out, &errs)
 				if !strings.Contains(out.String(), want) || !strings.Contains(out.String(), name) {
-					t.Fatalf("%s with %s, %s: got\n%s%s\nwant %q and the file's name", command, name, how, &out, &errs, want)
+					t.Fatalf("%s with %s, %s: got\n%s%s\nwant %q and the file's name",
+						command, name, how, &out, &errs, want)
 				}
 			}
 

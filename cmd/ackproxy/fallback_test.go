@@ -39,7 +39,8 @@ func TestFallbackWarning(t *testing.T) {
 		r := clitest.InProcess(t, strings.Fields(files.Replace(command))...)
 		if r.Status == 2 || strings.Count(r.Err, "fallback parser") != 1 ||
 			!strings.Contains(r.Err, "warning: "+files.Replace(place)) {
-			t.Errorf("%s: got status %d and\n%s\nwant no usage error and one fallback parser warning at %s", command, r.Status, r.Err, files.Replace(place))
+			t.Errorf("%s: got status %d and\n%s\nwant no usage error and one fallback parser warning at %s",
+				command, r.Status, r.Err, files.Replace(place))
 		}
 	}
 }

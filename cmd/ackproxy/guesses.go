@@ -58,9 +58,9 @@ var commandGuesses = []struct{ parent, words, command string }{
 	{"plugins", "status", "status"},
 }
 
-// addGuessHints makes unknown commands and flags point to the right ones. A guess is never run, because it may be
+// addDidYouMeanHints makes unknown commands and flags point to the right ones. A guess is never run, because it may be
 // wrong.
-func addGuessHints(root *cobra.Command) {
+func addDidYouMeanHints(root *cobra.Command) {
 	root.SetFlagErrorFunc(explainFlagError)
 	for _, cmd := range append(slices.Clone(root.Commands()), root) {
 		if cmd.HasSubCommands() {

@@ -11,8 +11,8 @@ import (
 
 func init() { cobra.AddTemplateFunc("plainFlagUsages", plainFlagUsages) }
 
-// setUpHelp adds the help command and the help topics.
-func setUpHelp(root *cobra.Command) {
+// addHelpCommandAndTopics adds the help command and the help topics.
+func addHelpCommandAndTopics(root *cobra.Command) {
 	root.SetUsageTemplate(strings.ReplaceAll(root.UsageTemplate(), ".FlagUsages", " | plainFlagUsages"))
 	root.AddCommand(&cobra.Command{
 		Use:     "environment",

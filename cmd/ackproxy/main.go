@@ -92,8 +92,8 @@ bootstrap.servers to the proxy, and their security.protocol to match the proxy's
 		}
 	}
 
-	setUpHelp(root)
-	addGuessHints(root)
+	addHelpCommandAndTopics(root)
+	addDidYouMeanHints(root)
 	return root
 }
 

@@ -103,7 +103,8 @@ func TestExitStatuses(t *testing.T) {
 				t.Errorf("status %d, want %d\nout: %s\nerr: %s", r.Status, c.status, r.Out, r.Err)
 			}
 			if c.err == "" && r.Err != "" || c.out == "" && r.Out != "" {
-				t.Errorf("got stdout %q and stderr %q, want empty stdout=%v and empty stderr=%v", r.Out, r.Err, c.out == "", c.err == "")
+				t.Errorf("got stdout %q and stderr %q, want empty stdout=%v and empty stderr=%v",
+					r.Out, r.Err, c.out == "", c.err == "")
 			}
 			if strings.Contains(r.Out+r.Err, "\x1b") {
 				t.Error("output has colour codes, want none without a terminal")
@@ -122,7 +123,8 @@ func TestHelp(t *testing.T) {
 	}
 	for _, c := range all {
 		if c.Example == "" || c.Short == "" || !strings.Contains(c.Example, root.Name()+" ") {
-			t.Errorf("%s: got summary %q and example %q, want both, and the program's name in the example", c.CommandPath(), c.Short, c.Example)
+			t.Errorf("%s: got summary %q and example %q, want both, and the program's name in the example",
+				c.CommandPath(), c.Short, c.Example)
 		}
 	}
 }
@@ -187,7 +189,8 @@ func TestNothingCanBePrinted(t *testing.T) {
 		var errs bytes.Buffer
 		if status := clitest.Execute(args, strings.NewReader(""), fullDisk{}, &errs); status != cli.StatusNo ||
 			!strings.Contains(errs.String(), "no space left") {
-			t.Errorf("%v on a full disk: got status %d and %q, want %d and \"no space left\"", args, status, &errs, cli.StatusNo)
+			t.Errorf("%v on a full disk: got status %d and %q, want %d and \"no space left\"",
+				args, status, &errs, cli.StatusNo)
 		}
 	}
 }

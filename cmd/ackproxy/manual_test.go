@@ -83,7 +83,8 @@ func TestNoCommitInManual(t *testing.T) {
 	released := commitsIn(table)
 	samples, err := os.ReadDir("../../e2e/compat/testdata")
 	if err != nil || len(released) == 0 {
-		t.Fatalf("got released commits %v and error %v from reading the samples, want some commits and no error", released, err)
+		t.Fatalf("got released commits %v and error %v from reading the samples, want some commits and no error",
+			released, err)
 	}
 
 	for _, sample := range samples {

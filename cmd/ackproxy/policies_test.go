@@ -123,7 +123,8 @@ func TestNoPayloads(t *testing.T) {
 
 	file := clitest.ConfigFile(t, "policies: [{name: dead, builtin: dlq, config: {cluster: {bootstrap: [\"k:1\"]}}}]\n")
 	if r := clitest.InProcess(t, "validate", "-c", file); r.Status != 0 || r.Err != assumedLimits(file+":1:47") {
-		t.Errorf("validate: got status %d and\n%s%s\nwant 0 and only the warning about assumed limits", r.Status, r.Out, r.Err)
+		t.Errorf("validate: got status %d and\n%s%s\nwant 0 and only the warning about assumed limits",
+			r.Status, r.Out, r.Err)
 	}
 }
 
@@ -210,7 +211,8 @@ func TestDocumentedPolicies(t *testing.T) {
 		file := clitest.ConfigFile(t, c.text)
 		if r := clitest.InProcess(t, "plugins", "list", "-c", file, "-o", "json"); r.Status != 0 ||
 			strings.Count(r.Out, "\n") != c.want {
-			t.Errorf("plugins list: got status %d and\n%s%s\nwant 0 and %d policies for\n%s", r.Status, r.Out, r.Err, c.want, c.text)
+			t.Errorf("plugins list: got status %d and\n%s%s\nwant 0 and %d policies for\n%s",
+				r.Status, r.Out, r.Err, c.want, c.text)
 		}
 	}
 }
@@ -262,12 +264,14 @@ func TestDeadLettersPage(t *testing.T) {
 		row.Where != redrive.InTopic || row.Topic != "orders" ||
 		row.Group != "billing" || row.Reason != "client_reject" || row.Payload != "full" || row.Letters != 1 ||
 		row.Bytes != int64(len("unreadable")) {
-		t.Errorf("dlq inspect: got error %v and\n%s%s\nwant one full dead letter in dlq.orders, rejected by billing", err, r.Out, r.Err)
+		t.Errorf("dlq inspect: got error %v and\n%s%s\nwant one full dead letter in dlq.orders, rejected by billing",
+			err, r.Out, r.Err)
 	}
 
 	r = clitest.InProcess(t, "dlq", "redrive", "-c", file, "--topic", "dlq.orders", "--dry-run")
 	if r.Status != 0 || r.Out != "dlq.orders: 1 records read, 1 would be replayed (1 to orders)\n" {
-		t.Errorf("dlq redrive --dry-run: got status %d and\n%s%s\nwant 0 and one record to replay to orders", r.Status, r.Out, r.Err)
+		t.Errorf("dlq redrive --dry-run: got status %d and\n%s%s\nwant 0 and one record to replay to orders",
+			r.Status, r.Out, r.Err)
 	}
 }
 
@@ -293,7 +297,8 @@ func TestNoPlugin(t *testing.T) {
 				program, sha256.Sum256([]byte(c.script))))
 		if r := clitest.InProcess(t, "validate", "-c", file); r.Status != 2 ||
 			!strings.Contains(r.Out, file+":5:13: policies[0].plugin: ") || !strings.Contains(r.Out, c.says) {
-			t.Errorf("validate, %s: got status %d and\n%s%s\nwant 2 and %q at 5:13", what, r.Status, r.Out, r.Err, c.says)
+			t.Errorf("validate, %s: got status %d and\n%s%s\nwant 2 and %q at 5:13",
+				what, r.Status, r.Out, r.Err, c.says)
 		}
 		if r := clitest.InProcess(t, "run", "-c", file); r.Status != 1 ||
 			!strings.Contains(r.Err, file+":4:5: policies[0]: ") || !strings.Contains(r.Err, c.says) {

@@ -60,7 +60,9 @@ func TestFilesForOtherSystems(t *testing.T) {
 				parsed = append(parsed, file)
 			}
 
-			checker := types.Config{Importer: imports, Error: func(err error) { t.Errorf("type-checking for %s: %v", system, err) }}
+			checker := types.Config{Importer: imports, Error: func(err error) {
+				t.Errorf("type-checking for %s: %v", system, err)
+			}}
 			_, _ = checker.Check(dir, files, parsed, nil) // Error has reported each mistake
 		}
 	}

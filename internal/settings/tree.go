@@ -95,35 +95,35 @@ func fallbackParserWarning(tolerated *Mistake) *Mistake {
 func nodePosition(n *yaml.Node) Place { return Place{Line: n.Line, Column: n.Column} }
 
 // convertYAMLNode converts a node of the YAML library. Each alias gets a copy. path is the length of the keys above n.
-func convertYAMLNode(n *yaml.Node, path int) *node {
+func convertYAMLNode(n *yaml.Node, keyPathLength int) *node {
 	out := &node{Place: nodePosition(n), kind: kindEmpty}
 	switch {
 	case n.Kind == yaml.AliasNode:
-		return convertYAMLNode(n.Alias, path)
+		return convertYAMLNode(n.Alias, keyPathLength)
 	case n.Style&yaml.TaggedStyle != 0:
 		out.problem = "YAML tags are not supported"
 		out.hint = "write the value without " + n.Tag
 	case n.Kind == yaml.ScalarNode:
 		out.setFromScalar(n)
-	case path > maxPath:
+	case keyPathLength > maxPath:
 		out.problem = fmt.Sprintf("the keys are longer than %d bytes together", maxPath)
 		out.hint = "write shorter ones"
 	case n.Kind == yaml.MappingNode:
 		out.kind = kindMapping
 		for i := 0; i < len(n.Content); i += 2 {
-			out.pairs = append(out.pairs, convertPair(n.Content[i], n.Content[i+1], path))
+			out.pairs = append(out.pairs, convertPair(n.Content[i], n.Content[i+1], keyPathLength))
 		}
 	default:
 		out.kind = kindList
 		for _, item := range n.Content {
-			out.items = append(out.items, convertYAMLNode(item, path))
+			out.items = append(out.items, convertYAMLNode(item, keyPathLength))
 		}
 	}
 
 	return out
 }
 
-func convertPair(key, value *yaml.Node, path int) pair {
+func convertPair(key, value *yaml.Node, keyPathLength int) pair {
 	p := pair{Place: nodePosition(key)}
 	if key.Kind == yaml.AliasNode {
 		key = key.Alias
@@ -139,7 +139,7 @@ func convertPair(key, value *yaml.Node, path int) pair {
 			hint:    "write text that begins with { or [ in quotes",
 		}
 	default:
-		p.value = convertYAMLNode(value, path+len(p.name))
+		p.value = convertYAMLNode(value, keyPathLength+len(p.name))
 	}
 
 	return p

@@ -71,8 +71,8 @@ func (s *Status) Group(name string) *Group {
 // NamesAllGroups reports whether the proxy has no group besides those in Groups.
 func (s *Status) NamesAllGroups() bool { return s.Groups != nil && s.GroupsOmitted == 0 }
 
-// trimUnlimitedGroups shortens the groups without a limit.
-func (s *Status) trimUnlimitedGroups() {
+// trimGroupsWithoutFetchLimit shortens the groups without a limit.
+func (s *Status) trimGroupsWithoutFetchLimit() {
 	limited := slices.IndexFunc(s.Groups, func(g Group) bool { return g.Limit == "" })
 	kept := dropLastQuarter(s.Groups[limited:], &s.GroupsOmitted)
 	s.Groups = s.Groups[:limited+len(kept)]

@@ -116,15 +116,15 @@ func checkBacklog(v *ledger.View, t *ledger.Topic, row *Topic) (explainedCheck, 
 			english.GroupedCount(int64(b.unstartedPartitions), "partition"))
 	}
 
-	if verdict.CheckResult == OK && b.contradictsLog(v, row) {
+	if verdict.CheckResult == OK && b.hasLagThoughLogShowsAllSettled(v, row) {
 		verdict = checkInconclusive("The brokers count older records that the log shows as settled. If the group's offsets were reset, that takes effect only when its members restart.")
 	}
 	return verdict, resultWithFindings(findings...)
 }
 
-// contradictsLog reports whether the lag has old records although the log has settled all, and has long been quiet.
-// Transaction markers can look like that, too.
-func (b *backlog) contradictsLog(v *ledger.View, row *Topic) bool {
+// hasLagThoughLogShowsAllSettled reports whether the lag has old records although the log has settled all, and has long
+// been quiet. Transaction markers can look like that, too.
+func (b *backlog) hasLagThoughLogShowsAllSettled(v *ledger.View, row *Topic) bool {
 	long := sharelag.Ages[ledger.Age30s]
 	settled := b.olderThan[ledger.Age10s] == 0 && b.held == 0 && row.Balance.NoRecord == 0
 	lagHasOldRecords := b.lag-b.arrivedWithin[ledger.Age30s] > int64(b.partitionsWithLag)
@@ -251,12 +251,12 @@ func measureBacklogRates(v *ledger.View, b *backlog, work *ledger.Work, row *Top
 }
 
 // arrivalRateAt returns the records a second that arrived between an age and the one before it.
-func (b *backlog) arrivalRateAt(age int) float64 {
-	records := b.arrivedWithin[age]
-	length := sharelag.Ages[age]
-	if age > 0 {
-		records -= b.arrivedWithin[age-1]
-		length -= sharelag.Ages[age-1]
+func (b *backlog) arrivalRateAt(ageIndex int) float64 {
+	records := b.arrivedWithin[ageIndex]
+	length := sharelag.Ages[ageIndex]
+	if ageIndex > 0 {
+		records -= b.arrivedWithin[ageIndex-1]
+		length -= sharelag.Ages[ageIndex-1]
 	}
 	return float64(records) / length.Seconds()
 }

@@ -121,7 +121,8 @@ func (b *backlog) dropFindingsExplainedByLimits(
 	all = slices.DeleteFunc(all, explained)
 	isActive := func(l *limitlog.Limit) bool { return l.State == limitlog.Active }
 	for i := range all {
-		if _, slow := all[i].Causes[CauseTooSlow]; slow && slices.ContainsFunc(v.LimitsByGroup[all[i].Group], isActive) {
+		if _, slow := all[i].Causes[CauseTooSlow]; slow &&
+			slices.ContainsFunc(v.LimitsByGroup[all[i].Group], isActive) {
 			all[i].addEvidence("A limit is active, and may be the reason: see limited.")
 			all[i].EffectOf = Limited
 		}

@@ -62,7 +62,7 @@ func findBlockedPartitions(v *ledger.View) (found []Finding) {
 						account.AdvancedAt > max(p.AdvancedAt, s.deliveredAt).Add(s.lock))
 			})
 
-		s.peerIsIdle = idle[p.Topic] || s.peerHasFinishedWork(v)
+		s.peerIsIdle = idle[p.Topic] || s.wasAnotherMemberReadyForRecords(v)
 		if s.isBlockingPartition() {
 			found = append(found, s.newBlockedFinding(v))
 		}
@@ -127,7 +127,8 @@ func newPartitionStall(v *ledger.View, p *ledger.Partition, holdings []ledger.Ho
 	}
 
 	s.stalledFor = still.Length()
-	if reported := v.Brokers.Partition(p.Topic.Group.Name, p.Topic.ID, p.Index); reported != nil && reported.Lag != nil &&
+	if reported := v.Brokers.Partition(p.Topic.Group.Name, p.Topic.ID, p.Index); reported != nil &&
+		reported.Lag != nil &&
 		v.LogCompleteUntil(p.Topic) > v.QueriedAt.Add(-ledger.HistoricAfter) {
 		s.hasBrokerLag = true
 		s.settled = reported.Start > s.First
@@ -144,14 +145,16 @@ func (s *partitionStall) hasLastedLockPeriods(locks int64) bool {
 // inFlightOffsetCount returns the number of offsets from the record to the latest that was delivered.
 func (s *partitionStall) inFlightOffsetCount() int64 { return s.partition.Highest - s.First + 1 }
 
-// windowHasCapacity reports whether the broker's window is certain not to be full.
-func (s *partitionStall) windowHasCapacity() bool {
+// inFlightWindowHasCapacity reports whether the broker's window is certain not to be full.
+func (s *partitionStall) inFlightWindowHasCapacity() bool {
 	return s.inFlightOffsetCount() < max(s.window, ledger.MinRecordLocks)
 }
 
-// starvesPeer reports whether another member gets nothing although records wait. A broker's lag can be some
+// starvesAnotherMember reports whether another member gets nothing although records wait. A broker's lag can be some
 // acknowledgements behind, so it proves that only beyond the offsets in flight.
-func (s *partitionStall) starvesPeer() bool { return s.peerIsIdle && s.lag > s.inFlightOffsetCount() }
+func (s *partitionStall) starvesAnotherMember() bool {
+	return s.peerIsIdle && s.lag > s.inFlightOffsetCount()
+}
 
 // isBlockingPartition reports whether the held record keeps other records from being delivered.
 func (s *partitionStall) isBlockingPartition() bool {
@@ -160,9 +163,9 @@ func (s *partitionStall) isBlockingPartition() bool {
 		return false
 	case s.age <= usualFactor*s.usualHolds.Quantile(0.99):
 		return false
-	case s.windowHasCapacity() && s.starvesPeer():
+	case s.inFlightWindowHasCapacity() && s.starvesAnotherMember():
 		return s.hasLastedLockPeriods(locksIfOvertaken)
-	case s.windowHasCapacity():
+	case s.inFlightWindowHasCapacity():
 		nothingMore := s.hasBrokerLag && s.lag <= s.inFlightOffsetCount()
 		return !nothingMore && s.hasLastedLockPeriods(locksIfBusy) && s.age > usualFactor*s.usualHolds.Quantile(1)
 	case s.hasBrokerLag || s.inFlightOffsetCount() >= defaultWindow:
@@ -188,9 +191,9 @@ func hasIdleMember(v *ledger.View, t *ledger.Topic, held map[*ledger.Partition][
 	})
 }
 
-// peerHasFinishedWork reports whether another member has been ready for more records during the stall. It may hold some
-// just now.
-func (s *partitionStall) peerHasFinishedWork(v *ledger.View) bool {
+// wasAnotherMemberReadyForRecords reports whether another member has been ready for more records during the stall. It
+// may hold some just now.
+func (s *partitionStall) wasAnotherMemberReadyForRecords(v *ledger.View) bool {
 	during := ledger.Span{From: max(s.partition.AdvancedAt, s.deliveredAt).Add(s.lock), Ongoing: true}
 	return slices.ContainsFunc(v.Series[s.partition.Topic], func(peer *ledger.Series) bool {
 		m := peer.Member
@@ -239,7 +242,7 @@ func (s *partitionStall) newBlockedFinding(v *ledger.View) Finding {
 	}
 
 	still := fmt.Sprintf("The partition has delivered nothing new for %s", formatMicros(s.stalledFor))
-	if !s.windowHasCapacity() {
+	if !s.inFlightWindowHasCapacity() {
 		still += fmt.Sprintf(". It stopped %s after this one, as it does when the broker's window is full",
 			english.GroupedCount(s.inFlightOffsetCount()-1, "offset"))
 	}
@@ -253,7 +256,7 @@ func (s *partitionStall) newBlockedFinding(v *ledger.View) Finding {
 	}
 
 	f.Evidence = []string{renewal, still + ".", waiting}
-	if s.windowHasCapacity() && (s.window > 0 || !s.starvesPeer()) {
+	if s.inFlightWindowHasCapacity() && (s.window > 0 || !s.starvesAnotherMember()) {
 		f.Basis = Inferred
 		f.Evidence = append(f.Evidence, "The broker's window is not full.")
 	}

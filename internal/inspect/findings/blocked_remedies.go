@@ -15,7 +15,7 @@ import (
 // window, but that moves nothing if nobody fetches.
 func (s *partitionStall) suggestRemedy(v *ledger.View, f *Finding) {
 	m := s.Batch.Member
-	takesNothing := s.windowHasCapacity() || strings.HasPrefix(m.Software, "apache-kafka-java")
+	takesNothing := s.inFlightWindowHasCapacity() || strings.HasPrefix(m.Software, "apache-kafka-java")
 	if s.Until == 0 && takesNothing && s.hasOneReader(v) {
 		s.suggestMemberRemoval(v, f)
 	} else {

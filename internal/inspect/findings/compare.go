@@ -23,19 +23,19 @@ const (
 	minEvidence = 7
 )
 
-// stratum is an interval on one topic in which both the suspect and its peers have worked.
-type stratum struct {
+// intervalSamples is an interval on one topic in which both the suspect and its peers have worked.
+type intervalSamples struct {
 	start, end     micros.Time
 	subject, peers ledger.Sample
 }
 
 // pairSuspectWithPeers returns the strata of a suspect, oldest first. everybody includes the suspect. What the peers
 // did more than a lock before its first delivery or after its last is left out: a pod that it has replaced is no peer.
-func pairSuspectWithPeers(suspectStrata, everybody []stratum, t *ledger.Topic) (all []stratum) {
+func pairSuspectWithPeers(suspectIntervals, everybody []intervalSamples, t *ledger.Topic) (all []intervalSamples) {
 	reach := max(t.Lock, t.Width)
-	first := suspectStrata[0].start.Add(-reach)
-	last := suspectStrata[len(suspectStrata)-1].start.Add(reach)
-	var open stratum
+	first := suspectIntervals[0].start.Add(-reach)
+	last := suspectIntervals[len(suspectIntervals)-1].start.Add(reach)
+	var open intervalSamples
 	for i := range everybody {
 		s := &everybody[i]
 		if s.start < first || s.start > last {
@@ -43,17 +43,17 @@ func pairSuspectWithPeers(suspectStrata, everybody []stratum, t *ledger.Topic) (
 		}
 
 		open.peers.Add(&s.subject)
-		if len(suspectStrata) > 0 && suspectStrata[0].start == s.start {
+		if len(suspectIntervals) > 0 && suspectIntervals[0].start == s.start {
 			open.start = ledger.Earliest(open.start, s.start)
 			open.end = s.end
-			open.subject.Add(&suspectStrata[0].subject)
-			open.peers.Remove(&suspectStrata[0].subject)
-			suspectStrata = suspectStrata[1:]
+			open.subject.Add(&suspectIntervals[0].subject)
+			open.peers.Remove(&suspectIntervals[0].subject)
+			suspectIntervals = suspectIntervals[1:]
 		}
 
 		if open.subject.Records > 0 && open.peers.Records > 0 {
 			all = append(all, open)
-			open = stratum{}
+			open = intervalSamples{}
 		}
 	}
 
@@ -64,8 +64,8 @@ func pairSuspectWithPeers(suspectStrata, everybody []stratum, t *ledger.Topic) (
 	return all
 }
 
-// comparison is the result for some strata.
-type comparison struct {
+// peerComparison is the result for some strata.
+type peerComparison struct {
 	ledger.Span
 	subject, peers ledger.Sample
 	// peerRate is the share of faults that the peers would have had on the suspect's mix of times.
@@ -76,44 +76,44 @@ type comparison struct {
 	byRecords, byBatches float64
 }
 
-// contrast adds up how many faults the suspect has, and how many it would have if all were alike.
-type contrast struct{ observed, expected, total float64 }
+// observedVsExpectedFaults adds up how many faults the suspect has, and how many it would have if all were alike.
+type observedVsExpectedFaults struct{ observed, expected, total float64 }
 
-func (c *contrast) addStratum(ownFaults, ownSize, peerFaults, peerSize float64) {
+func (f *observedVsExpectedFaults) addInterval(ownFaults, ownSize, peerFaults, peerSize float64) {
 	if ownSize+peerSize > 0 {
-		c.observed += ownFaults
-		c.expected += (ownFaults + peerFaults) * ownSize / (ownSize + peerSize)
-		c.total += ownFaults + peerFaults
+		f.observed += ownFaults
+		f.expected += (ownFaults + peerFaults) * ownSize / (ownSize + peerSize)
+		f.total += ownFaults + peerFaults
 	}
 }
 
-func (c *contrast) logLikelihoodRatio() float64 {
-	if c.observed <= c.expected || c.expected <= 0 {
+func (f *observedVsExpectedFaults) logLikelihoodRatio() float64 {
+	if f.observed <= f.expected || f.expected <= 0 {
 		return 0
 	}
-	evidence := c.observed * math.Log(c.observed/c.expected)
-	if rest := c.total - c.observed; rest > 1e-9 {
-		evidence += rest * math.Log(rest/(c.total-c.expected))
+	evidence := f.observed * math.Log(f.observed/f.expected)
+	if rest := f.total - f.observed; rest > 1e-9 {
+		evidence += rest * math.Log(rest/(f.total-f.expected))
 	}
 	return evidence
 }
 
 // compareWithPeers weighs the strata as Mantel and Haenszel do.
-func compareWithPeers(strata []stratum) (c comparison) {
-	var records, batches contrast
+func compareWithPeers(strata []intervalSamples) (c peerComparison) {
+	var records, batches observedVsExpectedFaults
 	var weights, ownRate, peerRate float64
 	for i := range strata {
 		subject := &strata[i].subject
 		peers := &strata[i].peers
 		c.subject.Add(subject)
 		c.peers.Add(peers)
-		records.addStratum(float64(subject.Faulty), float64(subject.Records), float64(peers.Faulty),
+		records.addInterval(float64(subject.Faulty), float64(subject.Records), float64(peers.Faulty),
 			float64(peers.Records))
 
 		// A batch counts with its share of faulty records. One large batch must not stand for several.
 		ownBatches := float64(subject.AllBatches)
 		peerBatches := float64(peers.AllBatches)
-		batches.addStratum(min(subject.Rate()*ownBatches, float64(subject.Batches)), ownBatches,
+		batches.addInterval(min(subject.Rate()*ownBatches, float64(subject.Batches)), ownBatches,
 			peers.Rate()*peerBatches, peerBatches)
 		weight := float64(subject.Records) * float64(peers.Records) / float64(subject.Records+peers.Records)
 		weights += weight
@@ -150,14 +150,16 @@ func isFarHigherRate(rate, peerRate float64) bool {
 }
 
 // isSignificant reports whether the suspect is an outlier. With more comparisons, chance has more opportunities.
-func (c *comparison) isSignificant(comparisons int) bool {
+func (c *peerComparison) isSignificant(comparisonCount int) bool {
 	return isFarHigherRate(c.subject.Rate(), c.peerRate) && c.subject.Batches >= minFaultyBatches &&
-		max(c.byRecords, c.byBatches) >= evidenceThreshold(comparisons)
+		max(c.byRecords, c.byBatches) >= evidenceThreshold(comparisonCount)
 }
 
-func evidenceThreshold(comparisons int) float64 { return minEvidence + math.Log(float64(comparisons)) }
+func evidenceThreshold(comparisonCount int) float64 {
+	return minEvidence + math.Log(float64(comparisonCount))
+}
 
-func sumStrata(strata []stratum) (subject, peers ledger.Sample) {
+func sumIntervalSamples(strata []intervalSamples) (subject, peers ledger.Sample) {
 	for i := range strata {
 		subject.Add(&strata[i].subject)
 		peers.Add(&strata[i].peers)
@@ -167,15 +169,15 @@ func sumStrata(strata []stratum) (subject, peers ledger.Sample) {
 
 // findFaultRateDeviations returns the episodes in which a suspect differs from its peers. A short difference that is
 // over is what a run of bad records looks like, and does not count.
-func findFaultRateDeviations(strata []stratum, suspectCount int) (all []comparison) {
+func findFaultRateDeviations(strata []intervalSamples, suspectCount int) (all []peerComparison) {
 	whole := compareWithPeers(strata)
-	comparisons := suspectCount * effectiveComparisonCount(strata)
-	excess := func(s *stratum) float64 { return excessOverShare(min(s.peers.Rate()+minExcess, 1))(s) }
-	var rest []stratum
+	comparisonCount := suspectCount * effectiveComparisonCount(strata)
+	excess := func(s *intervalSamples) float64 { return newExcessFaultCounter(min(s.peers.Rate()+minExcess, 1))(s) }
+	var rest []intervalSamples
 	next := 0
 
-	for _, e := range findEpisodes(strata, ledger.Rejecting, excess) {
-		endedLately := len(strata)-e.end < len(strata)/4 && !e.isContradictedBy(strata)
+	for _, e := range findFaultEpisodes(strata, ledger.Rejecting, excess) {
+		endedLately := len(strata)-e.end < len(strata)/4 && !e.hasRecoveredInLatest(strata)
 		whole.Span = ledger.Span{From: strata[0].start, To: e.To, Ongoing: e.Ongoing || endedLately}
 		c := compareWithPeers(strata[e.first:e.end])
 		c.Span = e.Span
@@ -187,8 +189,9 @@ func findFaultRateDeviations(strata []stratum, suspectCount int) (all []comparis
 
 		large := sinceThen.subject.Rate()-sinceThen.peerRate >= minRecentExcess &&
 			(e.Ongoing || e.To.Sub(e.From) >= ledger.MinTroubleDuration)
-		if c.isSignificant(comparisons) &&
-			((large && sinceThen.isSignificant(comparisons)) || isFarHigherRate(whole.subject.Rate(), whole.peerRate)) {
+		if c.isSignificant(comparisonCount) &&
+			((large && sinceThen.isSignificant(comparisonCount)) ||
+				isFarHigherRate(whole.subject.Rate(), whole.peerRate)) {
 			all = append(all, c)
 			rest = append(rest, strata[next:e.first]...)
 			next = e.end
@@ -198,7 +201,7 @@ func findFaultRateDeviations(strata []stratum, suspectCount int) (all []comparis
 	// Chance alone makes episodes of a steady difference. They count only if the other time is clearly better.
 	other := compareWithPeers(append(rest, strata[next:]...))
 	if whole.isSignificant(suspectCount) && isFarHigherRate(other.subject.Rate(), other.peerRate) {
-		return []comparison{whole}
+		return []peerComparison{whole}
 	}
 	return all
 }

@@ -30,9 +30,13 @@ type episode struct {
 	subject    ledger.Sample
 }
 
-// findEpisodes returns all episodes, oldest first. It is Page's cumulative sum of excess: an episode runs to the peak
-// of the sum. It has ended if the sum is back at zero, or if the time since the peak is better beyond chance.
-func findEpisodes(strata []stratum, fault ledger.Fault, excess func(*stratum) float64) (all []episode) {
+// findFaultEpisodes returns all episodes, oldest first. It is Page's cumulative sum of excess: an episode runs to the
+// peak of the sum. It has ended if the sum is back at zero, or if the time since the peak is better beyond chance.
+func findFaultEpisodes(
+	strata []intervalSamples,
+	fault ledger.Fault,
+	excess func(*intervalSamples) float64,
+) (all []episode) {
 	for next := 0; next < len(strata); {
 		e := episode{Span: ledger.Span{From: strata[next].start, Ongoing: true}, first: next}
 		var sum, peak float64
@@ -53,7 +57,7 @@ func findEpisodes(strata []stratum, fault ledger.Fault, excess func(*stratum) fl
 			e.Ongoing = sum > 0 && !recovered
 		}
 
-		if e.Ongoing && fault != ledger.Slowness && e.isContradictedBy(strata) {
+		if e.Ongoing && fault != ledger.Slowness && e.hasRecoveredInLatest(strata) {
 			e.Ongoing = false
 		}
 		if peak > 0 {
@@ -68,9 +72,9 @@ func findEpisodes(strata []stratum, fault ledger.Fault, excess func(*stratum) fl
 	return all
 }
 
-// isContradictedBy reports whether the latest minute of work came after the episode, and hardly has its fault. The sum
-// of a long episode falls only slowly, and a few large batches are too few trials to prove a recovery.
-func (e *episode) isContradictedBy(strata []stratum) bool {
+// hasRecoveredInLatest reports whether the latest minute of work came after the episode, and hardly has its fault. The
+// sum of a long episode falls only slowly, and a few large batches are too few trials to prove a recovery.
+func (e *episode) hasRecoveredInLatest(strata []intervalSamples) bool {
 	const recoveryFactor = 10
 	recentFrom := strata[len(strata)-1].end.Add(-micros.Minute)
 	var recent ledger.Sample
@@ -108,23 +112,25 @@ func rateDifferenceEvidence(p float64, pTrials int64, q float64, qTrials int64) 
 	return (n+m)*entropy((n*p+m*q)/max(n+m, 1)) - n*entropy(p) - m*entropy(q)
 }
 
-// excessOverShare returns a function that counts a stratum's faulty records beyond a tolerated share.
-func excessOverShare(share float64) func(*stratum) float64 {
-	return func(s *stratum) float64 { return float64(s.subject.Faulty) - share*float64(s.subject.Records) }
+// newExcessFaultCounter returns a function that counts a stratum's faulty records beyond a tolerated share.
+func newExcessFaultCounter(toleratedShare float64) func(*intervalSamples) float64 {
+	return func(s *intervalSamples) float64 {
+		return float64(s.subject.Faulty) - toleratedShare*float64(s.subject.Records)
+	}
 }
 
 // effectiveComparisonCount returns how many independent comparisons the choice of a period counts for. Overlapping
 // periods are nearly the same comparison, so their number counts by its logarithm.
-func effectiveComparisonCount(strata []stratum) int { return 1 + bits.Len(uint(len(strata))) }
+func effectiveComparisonCount(strata []intervalSamples) int { return 1 + bits.Len(uint(len(strata))) }
 
-func splitWorkIntoStrata(work *ledger.Work, fault ledger.Fault) (all []stratum) {
+func splitWorkIntoIntervals(work *ledger.Work, fault ledger.Fault) (all []intervalSamples) {
 	if total := ledger.SumCells(work.Cells); fault != ledger.Slowness && total.SampleOf(fault).Faulty == 0 {
 		return nil
 	}
 	for i := range work.Cells {
 		c := &work.Cells[i]
 		if s := c.SampleOf(fault); s.Records > 0 || s.AllBatches > 0 {
-			all = append(all, stratum{start: c.Start, end: c.Start.Add(work.Width), subject: s})
+			all = append(all, intervalSamples{start: c.Start, end: c.Start.Add(work.Width), subject: s})
 		}
 	}
 	return all

@@ -49,7 +49,7 @@ func (a *Analyzer) Snapshot(facts ledger.ExternalFacts) *Report {
 	v := a.View(facts)
 	a.latestView = v
 	a.topicsByGroup = map[string][]*ledger.Topic{}
-	maps.DeleteFunc(a.baselines, func(_ changeKey, c change) bool { return c.To < v.From })
+	maps.DeleteFunc(a.baselines, func(_ changeKey, c degradation) bool { return c.To < v.From })
 	report, rows := buildReportTables(v)
 	report.Injected = summarizeInjectedFaults(v)
 	report.Limits, report.Findings = describeFetchLimits(v, rows)
@@ -60,7 +60,7 @@ func (a *Analyzer) Snapshot(facts ledger.ExternalFacts) *Report {
 	report.Notes = collectReportNotes(v)
 	rules := []func(*ledger.View, *ledger.Topic) ruleResult{findBrokerFaults, findDeadLetterProblems,
 		findPartitionsBlockedByMarkers, a.baselines.findWorkAnomalies, checkRefusedLookalikeClients, findDeliveryStalls,
-		findUnseenRecords}
+		findRecordsPassedWithoutDelivery}
 
 	for _, t := range v.Topics() {
 		row := rows[t]

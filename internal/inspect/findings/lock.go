@@ -22,14 +22,14 @@ var lateWorkThresholds = []struct {
 
 // findLockTooShort returns a finding if the work on a topic outlasts the lock. Only a late acknowledgement shows that a
 // member has finished its work, and did not hang.
-func findLockTooShort(v *ledger.View, t *ledger.Topic, leftOut map[*ledger.Member]bool) []Finding {
-	late := slices.DeleteFunc(slices.Clone(t.Late), func(b *ledger.LateBatch) bool { return leftOut[b.Member] })
+func findLockTooShort(v *ledger.View, t *ledger.Topic, excludedMembers map[*ledger.Member]bool) []Finding {
+	late := slices.DeleteFunc(slices.Clone(t.Late), func(b *ledger.LateBatch) bool { return excludedMembers[b.Member] })
 	if len(late) == 0 {
 		return nil
 	}
 
 	total := sumSeries(slices.DeleteFunc(slices.Clone(v.Series[t]), func(s *ledger.Series) bool {
-		return leftOut[s.Member]
+		return excludedMembers[s.Member]
 	}))
 	if total.LateBatches == 0 {
 		return nil

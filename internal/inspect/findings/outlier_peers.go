@@ -10,7 +10,7 @@ import (
 // This file compares an outlier with its peers as they are now. A fault that is common to all reaches one of them
 // first.
 
-func (d *deviation) peerSeries() []*ledger.Series {
+func (d *deviationFromPeers) peerSeries() []*ledger.Series {
 	return slices.DeleteFunc(slices.Clone(d.compared), func(s *ledger.Series) bool {
 		return slices.Contains(d.series, s)
 	})
@@ -18,7 +18,7 @@ func (d *deviation) peerSeries() []*ledger.Series {
 
 // havePeersDegradedToo reports whether the peers have become as bad as the suspect, since the time in which it differed
 // most.
-func (d *deviation) havePeersDegradedToo() bool {
+func (d *deviationFromPeers) havePeersDegradedToo() bool {
 	since := func(all []*ledger.Series) (sum ledger.Sample) {
 		for _, s := range all {
 			sum.Add(new(s.During(ledger.Span{From: d.To, Ongoing: true}).Samples[d.fault]))
@@ -41,7 +41,7 @@ func (d *deviation) havePeersDegradedToo() bool {
 
 // doPeersHoldBatchesTooLong reports whether most peers have had a batch for far longer than they used to. Its time is
 // not known yet, so no comparison has it.
-func (d *deviation) doPeersHoldBatchesTooLong(v *ledger.View) bool {
+func (d *deviationFromPeers) doPeersHoldBatchesTooLong(v *ledger.View) bool {
 	if d.fault != ledger.Slowness {
 		return false
 	}

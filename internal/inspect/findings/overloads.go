@@ -45,9 +45,9 @@ func expiredUnackedBatches(v *ledger.View, t *ledger.Topic) (all []expiredBatch)
 	return all
 }
 
-// overload is a run of expired batches that one member works through without a break. At the earlier pace, it outlasts
-// the lock.
-type overload struct {
+// expiredBatchStreak is a run of expired batches that one member works through without a break. At the earlier pace, it
+// outlasts the lock.
+type expiredBatchStreak struct {
 	ledger.Span                    // up to when the member should be done
 	member                         *ledger.Member
 	pace                           ledger.Sample
@@ -55,24 +55,24 @@ type overload struct {
 	batches, records, largestBatch int64
 }
 
-func (o *overload) addBatch(b expiredBatch) {
-	o.batches++
-	o.records += b.records
-	o.largestBatch = max(o.largestBatch, b.records)
+func (s *expiredBatchStreak) addBatch(b expiredBatch) {
+	s.batches++
+	s.records += b.records
+	s.largestBatch = max(s.largestBatch, b.records)
 	if b.finished > 0 {
-		o.To = max(o.To, b.finished)
+		s.To = max(s.To, b.finished)
 	} else {
-		o.To = o.To.Add(micros.Duration(float64(b.records) * o.pace.TimePerRecord()))
+		s.To = s.To.Add(micros.Duration(float64(b.records) * s.pace.TimePerRecord()))
 	}
 }
 
 // expectedWorkTime is the time that the records take at the earlier pace.
-func (o *overload) expectedWorkTime() micros.Duration {
-	return micros.Duration(float64(o.records) * o.pace.TimePerRecord())
+func (s *expiredBatchStreak) expectedWorkTime() micros.Duration {
+	return micros.Duration(float64(s.records) * s.pace.TimePerRecord())
 }
 
 // findMemberOverloads returns the overloads of a topic, the oldest first.
-func findMemberOverloads(v *ledger.View, t *ledger.Topic) (all []*overload) {
+func findMemberOverloads(v *ledger.View, t *ledger.Topic) (all []*expiredBatchStreak) {
 	batches := expiredUnackedBatches(v, t)
 	for _, b := range t.Late {
 		batches = append(batches, expiredBatch{
@@ -86,7 +86,7 @@ func findMemberOverloads(v *ledger.View, t *ledger.Topic) (all []*overload) {
 
 	slices.SortStableFunc(batches, func(a, b expiredBatch) int { return cmp.Compare(a.acquired, b.acquired) })
 	const maxItems = 1000 // each can cost a pass over the intervals
-	latest := map[*ledger.Member]*overload{}
+	latest := map[*ledger.Member]*expiredBatchStreak{}
 	for _, b := range batches[max(0, len(batches)-maxItems):] {
 		f := latest[b.member]
 		if f == nil || b.acquired > f.To {
@@ -95,7 +95,7 @@ func findMemberOverloads(v *ledger.View, t *ledger.Topic) (all []*overload) {
 				continue
 			}
 
-			f = &overload{
+			f = &expiredBatchStreak{
 				Span:   ledger.Span{From: b.acquired, To: b.acquired},
 				member: b.member,
 				pace:   pace,
@@ -109,7 +109,7 @@ func findMemberOverloads(v *ledger.View, t *ledger.Topic) (all []*overload) {
 		f.addBatch(b)
 	}
 
-	return slices.DeleteFunc(all, func(f *overload) bool {
+	return slices.DeleteFunc(all, func(f *expiredBatchStreak) bool {
 		usualSize := f.pace.TimePerBatch() / f.pace.TimePerRecord()
 		return float64(f.largestBatch) <= 2*usualSize || f.expectedWorkTime() <= f.lock
 	})
@@ -117,9 +117,9 @@ func findMemberOverloads(v *ledger.View, t *ledger.Topic) (all []*overload) {
 
 // allExpiredDuringOverloads reports whether each of some deliveries has expired while its member was busy with an
 // overload.
-func allExpiredDuringOverloads(overloads []*overload, deliveries []ledger.Abandoned) bool {
+func allExpiredDuringOverloads(overloads []*expiredBatchStreak, deliveries []ledger.Abandoned) bool {
 	for _, d := range deliveries {
-		covers := func(f *overload) bool {
+		covers := func(f *expiredBatchStreak) bool {
 			return f.member == d.Batch.Member && f.From <= d.Batch.Acquired && d.Batch.Acquired <= f.To
 		}
 		if d.Cause != ledger.CauseLockExpired || !slices.ContainsFunc(overloads, covers) {
@@ -131,8 +131,8 @@ func allExpiredDuringOverloads(overloads []*overload, deliveries []ledger.Abando
 
 // addOverloadFinding makes sure that the findings of a topic name overloads that go on, and suggest a batch size limit
 // for them.
-func addOverloadFinding(v *ledger.View, t *ledger.Topic, overloads []*overload, found []Finding) []Finding {
-	var latest *overload
+func addOverloadFinding(v *ledger.View, t *ledger.Topic, overloads []*expiredBatchStreak, found []Finding) []Finding {
+	var latest *expiredBatchStreak
 	var batches int64
 	during := ledger.Span{Ongoing: true}
 	for _, f := range overloads {

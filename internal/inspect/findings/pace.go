@@ -42,27 +42,27 @@ func paceDifferenceEvidence(subject, peers *ledger.Sample) float64 {
 }
 
 // excessSlowness returns by how much some batches are slower than is tolerable beside a usual mean logarithm.
-func excessSlowness(s *ledger.Sample, usual float64) float64 {
+func excessSlowness(s *ledger.Sample, usualMeanLogTime float64) float64 {
 	const tolerable = 2.5
-	return s.Pace.PerRecord - float64(s.Batches)*(usual+math.Log(tolerable))
+	return s.Pace.PerRecord - float64(s.Batches)*(usualMeanLogTime+math.Log(tolerable))
 }
 
 // isSignificantlySlower reports whether a slow period is no chance. One that is over must be longer, because any log
 // has streaks.
-func isSignificantlySlower(subject, peers *ledger.Sample, isOngoing bool, comparisons int) bool {
+func isSignificantlySlower(subject, peers *ledger.Sample, isOngoing bool, comparisonCount int) bool {
 	const batchesIfOver = 6
 	enough := subject.Batches >= batchesIfOver || (isOngoing && subject.Batches >= minFaultyBatches)
 	return enough && peers.Batches >= minFaultyBatches && isFarSlower(subject, peers) &&
-		paceDifferenceEvidence(subject, peers) >= evidenceThreshold(comparisons)
+		paceDifferenceEvidence(subject, peers) >= evidenceThreshold(comparisonCount)
 }
 
 // findPaceDeviations returns the episodes in which a suspect is far slower than its peers.
-func findPaceDeviations(strata []stratum, suspectCount int) (all []comparison) {
-	for _, e := range findEpisodes(strata, ledger.Slowness, func(s *stratum) float64 {
+func findPaceDeviations(strata []intervalSamples, suspectCount int) (all []peerComparison) {
+	for _, e := range findFaultEpisodes(strata, ledger.Slowness, func(s *intervalSamples) float64 {
 		return excessSlowness(&s.subject, s.peers.MeanLog())
 	}) {
-		c := comparison{Span: e.Span}
-		c.subject, c.peers = sumStrata(strata[e.first:e.end])
+		c := peerComparison{Span: e.Span}
+		c.subject, c.peers = sumIntervalSamples(strata[e.first:e.end])
 		if isSignificantlySlower(&c.subject, &c.peers, e.Ongoing, suspectCount*effectiveComparisonCount(strata)) {
 			all = append(all, c)
 		}

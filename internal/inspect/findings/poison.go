@@ -16,7 +16,7 @@ import (
 func findPoisonRecords(
 	v *ledger.View,
 	t *ledger.Topic,
-	overloads []*overload,
+	overloads []*expiredBatchStreak,
 ) (all []Finding, deliveries map[*ledger.Member]int64) {
 	deliveries = map[*ledger.Member]int64{}
 	const maxItems = 60 // more than that is an outage, and each costs a pass over the deliveries

@@ -134,7 +134,7 @@ func newLostOrRepeatedFinding(
 
 	f.Text = fmt.Sprintf("%s will not be redelivered, and %s no dead letter from ackproxy.",
 		records, english.OneOrMany(all.Records, "has", "have"))
-	f.Text += describeHandledLosses(v, t)
+	f.Text += describeDiscardedOrReplayedLosses(v, t)
 	f.Advice = replayAdvice(v) + " The broker's own dead-letter queue may also have them."
 
 	if f.Causes[ledger.CauseDeliveryLimit]+f.Causes[ledger.CauseAcceptedLate]+f.Causes[ledger.CauseEndNotLogged] > 0 {
@@ -168,8 +168,8 @@ func newLostOrRepeatedFinding(
 	return f
 }
 
-// describeHandledLosses keeps the next operator from repeating a recovery that does not end the finding.
-func describeHandledLosses(v *ledger.View, t *ledger.Topic) (text string) {
+// describeDiscardedOrReplayedLosses keeps the next operator from repeating a recovery that does not end the finding.
+func describeDiscardedOrReplayedLosses(v *ledger.View, t *ledger.Topic) (text string) {
 	if !v.KnowsReplays() {
 		return ""
 	}

@@ -41,9 +41,9 @@ var kindTable = []struct {
 }
 
 // Kinds has all kinds of findings, causes before their effects.
-var Kinds, questionByKind = indexKinds()
+var Kinds, questionByKind = listKindsAndTheirQuestions()
 
-func indexKinds() (all []Kind, questions map[Kind]Question) {
+func listKindsAndTheirQuestions() (all []Kind, questions map[Kind]Question) {
 	questions = map[Kind]Question{}
 	for _, row := range kindTable {
 		all = append(all, row.kind)

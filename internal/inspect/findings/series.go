@@ -57,7 +57,8 @@ func (a *Analyzer) Series(group string) *timeline.Series {
 		members.add(what, displayName(m.ClientID))
 	}
 
-	addContext("The brokers list "+english.GroupedCount(int64(len(g.Members)), "member")+": %s.", members.formatGroups())
+	addContext("The brokers list "+english.GroupedCount(int64(len(g.Members)), "member")+": %s.",
+		members.formatGroups())
 	addContext("Settings of the group: %s.", formatSettings(g.Config))
 	for _, t := range topics {
 		if settings := formatSettings(v.Brokers.Topics[t.Name]); settings != nil && !v.Deleted[t] {

@@ -22,9 +22,9 @@ var unknownHoleExplanations = map[ledger.HoleKind]string{
 	ledger.HoleOutsideLog:  "were passed at a time that these logs may not cover. Give the newest logs of all proxies, and check that every member uses one",
 }
 
-// findUnseenRecords returns the finding for the records of a topic that the group has passed without a delivery in the
-// logs.
-func findUnseenRecords(v *ledger.View, t *ledger.Topic) ruleResult {
+// findRecordsPassedWithoutDelivery returns the finding for the records of a topic that the group has passed without a
+// delivery in the logs.
+func findRecordsPassedWithoutDelivery(v *ledger.View, t *ledger.Topic) ruleResult {
 	f := Finding{Kind: Unseen, Group: t.Group.Name, Topic: t.Title(), Basis: Inferred, Causes: map[ledger.Cause]int64{}}
 	var since, last micros.Time
 	var places int64

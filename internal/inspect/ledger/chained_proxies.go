@@ -27,7 +27,7 @@ func (m *Member) routeToBroker(broker int32) *brokerRoute {
 }
 
 // detectDuplicateFromChainedProxy reports whether another proxy's log has the same event. It remembers the route.
-func (ledger *Ledger) detectDuplicateFromChainedProxy(e *story.Event, p *Partition, m *Member) bool {
+func (l *Ledger) detectDuplicateFromChainedProxy(e *story.Event, p *Partition, m *Member) bool {
 	if e.Target.BrokerID == nil || m.ID == Others {
 		return false
 	}
@@ -36,11 +36,11 @@ func (ledger *Ledger) detectDuplicateFromChainedProxy(e *story.Event, p *Partiti
 	if r == nil {
 		m.Routes = append(m.Routes, brokerRoute{broker: *e.Target.BrokerID, upstream: strings.Clone(e.Target.Upstream)})
 		r = &m.Routes[len(m.Routes)-1]
-		ledger.routeCount++
+		l.routeCount++
 	}
 
 	isAcquisition := len(e.Lease.Ranges) > 0 && e.Lease.Reason == ""
-	if r.duplicate || r.routeCountAtSearch == ledger.routeCount || !isAcquisition {
+	if r.duplicate || r.routeCountAtSearch == l.routeCount || !isAcquisition {
 		return r.duplicate
 	}
 
@@ -51,8 +51,8 @@ func (ledger *Ledger) detectDuplicateFromChainedProxy(e *story.Event, p *Partiti
 		return false
 	}
 
-	r.routeCountAtSearch = ledger.routeCount
-	for _, other := range ledger.members {
+	r.routeCountAtSearch = l.routeCount
+	for _, other := range l.members {
 		if other.ID != m.ID || other.Group != m.Group || other.Origin == m.Origin {
 			continue
 		}

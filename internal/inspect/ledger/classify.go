@@ -32,7 +32,7 @@ const (
 	endSpoolLoss                     // a dead letter was lost from a spool, or was written later without its payload
 )
 
-func (ledger *Ledger) addDeliveryEnd(
+func (l *Ledger) addDeliveryEnd(
 	kind deliveryEndKind,
 	m *Member,
 	delivery *deliveryRange,
@@ -40,22 +40,22 @@ func (ledger *Ledger) addDeliveryEnd(
 	at micros.Time,
 ) {
 	if kind != endAfterSettling {
-		ledger.recordDiscardTimeIfAccepted(delivery.partition, first, last, at)
-		ledger.markDiscarded(delivery.partition, first, last, at)
+		l.recordDiscardTimeIfAccepted(delivery.partition, first, last, at)
+		l.markDiscarded(delivery.partition, first, last, at)
 	}
 
 	// the later delivery may have been read first
-	if at < ledger.Since && (kind != endAfterSettling || delivery.partition.LastDelivery < ledger.Since) {
+	if at < l.Since && (kind != endAfterSettling || delivery.partition.LastDelivery < l.Since) {
 		return
 	}
-	if kind == endRejected && !ledger.Options.KeepRecords {
+	if kind == endRejected && !l.Options.KeepRecords {
 		if end := delivery.partition.endings.At(first, last); end.Value.deadLetter == deadLetterProduced &&
 			end.Last == last {
 			return
 		}
 	}
 
-	ledger.deliveryEnds = append(ledger.deliveryEnds, deliveryEnd{
+	l.deliveryEnds = append(l.deliveryEnds, deliveryEnd{
 		partition:     delivery.partition,
 		member:        m,
 		first:         first,
@@ -66,8 +66,8 @@ func (ledger *Ledger) addDeliveryEnd(
 	})
 }
 
-// classification says that something is true of a range of records, because of one delivery.
-type classification struct {
+// rangeOutcome says that something is true of a range of records, because of one delivery.
+type rangeOutcome struct {
 	deliveryEnd
 	kind         Outcome
 	cause        Cause
@@ -76,8 +76,8 @@ type classification struct {
 
 // classifyDeliveries classifies the records of some batches and delivery ends. No record has two classifications of one
 // kind.
-func (v *View) classifyDeliveries(batches []*Batch, ends []deliveryEnd) (all []classification) {
-	var repeats []classification
+func (v *View) classifyDeliveries(batches []*Batch, ends []deliveryEnd) (all []rangeOutcome) {
+	var repeats []rangeOutcome
 	for _, b := range batches {
 		for i := range b.ranges {
 			delivery := &b.ranges[i]
@@ -111,7 +111,7 @@ func (v *View) classifyDeliveries(batches []*Batch, ends []deliveryEnd) (all []c
 				case h.hasDeliveryAfter(delivery.deliveryCount) && (ended || h.repeatedCount == 0):
 					repeatedInPeriod := h.inPeriod && delivery.deliveryCount >= h.highestBeforePeriod
 					if repeatedInPeriod && !delivery.hasAnyFlag(flagReleased) && !h.totalled {
-						repeats = append(repeats, classification{
+						repeats = append(repeats, rangeOutcome{
 							deliveryEnd: offsets,
 							kind:        OutcomeRepeated,
 							cause:       v.redeliveryCause(b, delivery, &status, end),
@@ -133,28 +133,28 @@ func (v *View) classifyDeliveries(batches []*Batch, ends []deliveryEnd) (all []c
 		switch o.kind {
 		case endRejected:
 			if v.Options.KeepRecords {
-				all = append(all, classification{deliveryEnd: o, kind: OutcomeRejected, cause: CauseRejected})
+				all = append(all, rangeOutcome{deliveryEnd: o, kind: OutcomeRejected, cause: CauseRejected})
 			}
-			all = appendLostIfNoDeadLetter(all, classification{deliveryEnd: o, cause: CauseRejected})
+			all = appendRangesWithoutDeadLetterAsLost(all, rangeOutcome{deliveryEnd: o, cause: CauseRejected})
 		case endSkipped:
-			all = appendLostIfNoDeadLetter(all, classification{deliveryEnd: o, cause: CauseSkipped})
+			all = appendRangesWithoutDeadLetterAsLost(all, rangeOutcome{deliveryEnd: o, cause: CauseSkipped})
 		case endSpoolLoss:
 			all = appendSpoolLoss(all, o)
 		case endAfterSettling:
-			repeats = v.appendRepeatsAfterSettling(repeats, o, latest[o.partition])
+			repeats = v.appendRedeliveriesOfSettledRecords(repeats, o, latest[o.partition])
 		}
 	}
 
-	return deduplicateClassifications(append(all, repeats...))
+	return deduplicateOutcomes(append(all, repeats...))
 }
 
-func (v *View) appendRepeatsAfterSettling(
-	all []classification,
+func (v *View) appendRedeliveriesOfSettledRecords(
+	all []rangeOutcome,
 	o deliveryEnd,
-	latest *ranges.Map[micros.Time],
-) []classification {
-	for delivered := range latest.Within(o.first, o.last) {
-		item := classification{deliveryEnd: o, kind: OutcomeRepeated, cause: CauseReplayed}
+	redeliveryTimes *ranges.Map[micros.Time],
+) []rangeOutcome {
+	for delivered := range redeliveryTimes.Within(o.first, o.last) {
+		item := rangeOutcome{deliveryEnd: o, kind: OutcomeRepeated, cause: CauseReplayed}
 		item.at = max(o.at, delivered.Value)
 		for r := range o.partition.History.Within(delivered.First, delivered.Last) {
 			if r.Value.wasDeliveredAfterSettling() && !r.Value.totalled && item.at >= v.Since {
@@ -165,10 +165,10 @@ func (v *View) appendRepeatsAfterSettling(
 	return all
 }
 
-func (c classification) withOffsets(first, last int64) classification {
-	c.first = first
-	c.last = last
-	return c
+func (o rangeOutcome) withOffsets(first, last int64) rangeOutcome {
+	o.first = first
+	o.last = last
+	return o
 }
 
 // deliveryEndTime returns when a delivery ended. One without an event about its end has ended with its lock, or with
@@ -222,12 +222,12 @@ func (v *View) redeliveryCause(b *Batch, delivery *deliveryRange, status *story.
 // appendIfArchived adds the classifications for records whose latest delivery has ended without settling them, if that
 // was the last.
 func (v *View) appendIfArchived(
-	all []classification,
+	all []rangeOutcome,
 	b *Batch,
 	delivery *deliveryRange,
 	status *story.LeaseStatus,
 	offsets deliveryEnd,
-) []classification {
+) []rangeOutcome {
 	brokerLimit := v.GroupConfig(delivery.partition.Topic).Number(sharelag.DeliveryLimit)
 	// classifyUnloggedLosses applies the brokers' lower limit to the deliveries whose end is logged.
 	cutOffAtLowerLimit := status.State == story.Acquired && status.LimitAssumed &&
@@ -240,7 +240,7 @@ func (v *View) appendIfArchived(
 
 	g := delivery.partition.Topic.Group
 	result := v.leaseResultOf(delivery)
-	found := classification{
+	found := rangeOutcome{
 		deliveryEnd:  offsets,
 		kind:         OutcomeArchived,
 		cause:        CauseDeliveryLimit,
@@ -266,22 +266,22 @@ func (v *View) appendIfArchived(
 		}
 		all = append(all, found.withOffsets(r.First, r.Last))
 		if !deadLetterMayFollow {
-			all = appendLostIfNoDeadLetter(all, found.withOffsets(r.First, r.Last))
+			all = appendRangesWithoutDeadLetterAsLost(all, found.withOffsets(r.First, r.Last))
 		}
 	}
 
 	return all
 }
 
-// appendLostIfNoDeadLetter also counts a record as lost if its dead letter has no payload.
-func appendLostIfNoDeadLetter(all []classification, found classification) []classification {
-	found.kind = OutcomeLost
-	for r := range found.partition.endings.Within(found.first, found.last) {
-		item := found.withOffsets(r.First, r.Last)
+// appendRangesWithoutDeadLetterAsLost also counts a record as lost if its dead letter has no payload.
+func appendRangesWithoutDeadLetterAsLost(all []rangeOutcome, discarded rangeOutcome) []rangeOutcome {
+	discarded.kind = OutcomeLost
+	for r := range discarded.partition.endings.Within(discarded.first, discarded.last) {
+		item := discarded.withOffsets(r.First, r.Last)
 		if r.Value.deadLetter == deadLetterLostLater {
 			item.cause = CauseDeadLetterLost
 		}
-		if r.Value.acceptedAt > found.at {
+		if r.Value.acceptedAt > discarded.at {
 			continue
 		}
 
@@ -293,7 +293,7 @@ func appendLostIfNoDeadLetter(all []classification, found classification) []clas
 			continue
 		}
 
-		for h := range found.partition.History.Within(r.First, r.Last) {
+		for h := range discarded.partition.History.Within(r.First, r.Last) {
 			lost := item.withOffsets(h.First, h.Last)
 			if h.Value.acceptedLate && lost.cause == CauseDeliveryLimit {
 				lost.cause = CauseAcceptedLate
@@ -316,9 +316,9 @@ func causeRank(c Cause) int {
 	return 0
 }
 
-// deduplicateClassifications leaves each record one classification of each kind.
-func deduplicateClassifications(all []classification) []classification {
-	slices.SortFunc(all, func(a, b classification) int {
+// deduplicateOutcomes leaves each record one classification of each kind.
+func deduplicateOutcomes(all []rangeOutcome) []rangeOutcome {
+	slices.SortFunc(all, func(a, b rangeOutcome) int {
 		return cmp.Or(causeRank(a.cause)-causeRank(b.cause), cmp.Compare(a.deliveryCount, b.deliveryCount),
 			cmp.Compare(a.at, b.at), cmp.Compare(a.first, b.first))
 	})
@@ -329,7 +329,7 @@ func deduplicateClassifications(all []classification) []classification {
 	}
 
 	taken := map[subject]*ranges.Set{}
-	kept := make([]classification, 0, len(all))
+	kept := make([]rangeOutcome, 0, len(all))
 	for _, item := range all {
 		key := subject{partition: item.partition, kind: item.kind}
 		if taken[key] == nil {
@@ -346,18 +346,18 @@ func deduplicateClassifications(all []classification) []classification {
 	return kept
 }
 
-func (v *View) classifyAllDeliveries() []classification {
+func (v *View) classifyAllDeliveries() []rangeOutcome {
 	var batches []*Batch
 	for _, m := range v.Members {
 		batches = append(batches, m.batches...)
 	}
-	return v.dropLossesOfOpenRecords(deduplicateClassifications(
+	return v.dropLossesOfOpenRecords(deduplicateOutcomes(
 		append(v.classifyDeliveries(batches, v.deliveryEnds), v.classifyUnloggedLosses()...)))
 }
 
 // classifyStillSpooled returns classifications for the rejected and archived records whose dead letters are not known
 // to be in their topic.
-func classifyStillSpooled(all []classification) (spooled []classification) {
+func classifyStillSpooled(all []rangeOutcome) (spooled []rangeOutcome) {
 	for _, item := range all {
 		if item.kind != OutcomeRejected && item.kind != OutcomeArchived {
 			continue
@@ -370,7 +370,7 @@ func classifyStillSpooled(all []classification) (spooled []classification) {
 		}
 	}
 
-	return deduplicateClassifications(spooled)
+	return deduplicateOutcomes(spooled)
 }
 
 func compareTopics(a, b *Topic) int {

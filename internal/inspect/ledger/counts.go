@@ -105,31 +105,31 @@ func (m *Member) getOrAddSeries(p *Partition) *Series {
 
 // updateMemberAndTopicCells lets change edit the cells of a member and of its topic, unless the time is before
 // Options.Since.
-func (ledger *Ledger) updateMemberAndTopicCells(
+func (l *Ledger) updateMemberAndTopicCells(
 	m *Member,
 	delivery *deliveryRange,
 	at micros.Time,
 	change func(*Cell),
 ) {
-	if at >= ledger.Since {
+	if at >= l.Since {
 		t := delivery.partition.Topic
-		change(m.getOrAddSeries(delivery.partition).getOrAddCell(at, t.Width, &ledger.Used.Cells))
-		change(ledger.topicTotalCellAt(t, at))
+		change(m.getOrAddSeries(delivery.partition).getOrAddCell(at, t.Width, &l.Used.Cells))
+		change(l.topicTotalCellAt(t, at))
 	}
 }
 
-func (ledger *Ledger) topicTotalCellAt(t *Topic, at micros.Time) *Cell {
-	return t.Total.getOrAddCell(at, t.TotalWidth, &ledger.Used.TotalCells)
+func (l *Ledger) topicTotalCellAt(t *Topic, at micros.Time) *Cell {
+	return t.Total.getOrAddCell(at, t.TotalWidth, &l.Used.TotalCells)
 }
 
-func (s *Series) getOrAddCell(at micros.Time, width micros.Duration, used *int) *Cell {
+func (s *Series) getOrAddCell(at micros.Time, width micros.Duration, cellCount *int) *Cell {
 	start := at.Truncate(width)
 	i := len(s.Cells) - 1
 	if i < 0 || s.Cells[i].Start != start {
 		i = sort.Search(len(s.Cells), func(i int) bool { return s.Cells[i].Start >= start })
 		if i == len(s.Cells) || s.Cells[i].Start != start {
 			s.Cells = slices.Insert(s.Cells, i, Cell{Start: start})
-			*used++
+			*cellCount++
 		}
 	}
 	return &s.Cells[i]
@@ -154,9 +154,9 @@ func (l *ledgerState) periodWidth() micros.Duration {
 // PeriodsInWindow is in how many steps a window forgets its totals.
 const PeriodsInWindow = 10
 
-func (ledger *Ledger) getOrAddPeriod(all *periods, at micros.Time) *periodTotals {
+func (l *Ledger) getOrAddPeriod(all *periods, at micros.Time) *periodTotals {
 	start := micros.Time(0)
-	if width := ledger.periodWidth(); width > 0 {
+	if width := l.periodWidth(); width > 0 {
 		start = at.Truncate(width)
 	}
 
@@ -188,34 +188,34 @@ func (all periods) Sum() (total periodTotals) {
 	return total
 }
 
-func (p *periodTotals) addAccepted(count int, records int64) {
-	for len(p.Accepted) < count {
+func (p *periodTotals) addAccepted(deliveryCount int, records int64) {
+	for len(p.Accepted) < deliveryCount {
 		p.Accepted = append(p.Accepted, 0)
 	}
-	p.Accepted[count-1] += records
+	p.Accepted[deliveryCount-1] += records
 }
 
-func (ledger *Ledger) countDelivery(b *Batch, delivery *deliveryRange) {
-	ledger.addDeliveredCounts(b, delivery, delivery.size())
+func (l *Ledger) countDelivery(b *Batch, delivery *deliveryRange) {
+	l.addDeliveredCounts(b, delivery, delivery.size())
 }
 
 // uncountDelivery takes back offsets that have turned out to have no record.
-func (ledger *Ledger) uncountDelivery(b *Batch, delivery *deliveryRange) {
+func (l *Ledger) uncountDelivery(b *Batch, delivery *deliveryRange) {
 	b.records -= delivery.size()
-	ledger.addDeliveredCounts(b, delivery, -delivery.size())
+	l.addDeliveredCounts(b, delivery, -delivery.size())
 }
 
-func (ledger *Ledger) addDeliveredCounts(b *Batch, delivery *deliveryRange, records int64) {
-	ledger.addToPodAndPartitionRows(timeline.Key{Measure: timeline.Delivered}, b.Member, delivery.partition,
+func (l *Ledger) addDeliveredCounts(b *Batch, delivery *deliveryRange, records int64) {
+	l.addToPodAndPartitionRows(timeline.Key{Measure: timeline.Delivered}, b.Member, delivery.partition,
 		b.Acquired, records)
 	if delivery.deliveryCount > 1 {
-		ledger.addToTimeline(delivery.partition, timeline.Key{
+		l.addToTimeline(delivery.partition, timeline.Key{
 			Measure: timeline.Redelivered,
 			Of:      timeline.Group,
 		}, b.Acquired, records)
 	}
 
-	ledger.updateMemberAndTopicCells(b.Member, delivery, b.Acquired, func(c *Cell) {
+	l.updateMemberAndTopicCells(b.Member, delivery, b.Acquired, func(c *Cell) {
 		c.Delivered += records
 		c.extent.merge(&deliveredOffsets{Lowest: delivery.first + 1})
 		if delivery.deliveryCount > 1 {
@@ -225,28 +225,28 @@ func (ledger *Ledger) addDeliveredCounts(b *Batch, delivery *deliveryRange, reco
 }
 
 // countAppliedAck counts an acknowledgement that the broker has applied.
-func (ledger *Ledger) countAppliedAck(m *Member, delivery *deliveryRange, state story.State, at micros.Time) {
-	if state == story.Accepted && at >= ledger.Since {
+func (l *Ledger) countAppliedAck(m *Member, delivery *deliveryRange, state story.State, at micros.Time) {
+	if state == story.Accepted && at >= l.Since {
 		delivery.partition.LastAccept = max(delivery.partition.LastAccept, at)
 		if delivery.deliveryCount > 0 {
-			ledger.getOrAddPeriod(&delivery.partition.Topic.Periods, at).
+			l.getOrAddPeriod(&delivery.partition.Topic.Periods, at).
 				addAccepted(int(delivery.deliveryCount), delivery.size())
 		}
 	}
 
 	switch state {
 	case story.Accepted:
-		ledger.addToTimeline(delivery.partition, timeline.Key{
+		l.addToTimeline(delivery.partition, timeline.Key{
 			Measure: timeline.Accepted,
 			Of:      timeline.Group,
 		}, at, delivery.size())
 	case story.Released:
-		ledger.addRangeToTimeline(timeline.Released, "", m, delivery, at)
+		l.addRangeToTimeline(timeline.Released, "", m, delivery, at)
 	case story.Rejected:
-		ledger.addRangeToTimeline(timeline.Rejected, "", m, delivery, at)
+		l.addRangeToTimeline(timeline.Rejected, "", m, delivery, at)
 	}
 
-	ledger.updateMemberAndTopicCells(m, delivery, at, func(c *Cell) {
+	l.updateMemberAndTopicCells(m, delivery, at, func(c *Cell) {
 		switch state {
 		case story.Accepted:
 			c.Accepted += delivery.size()
@@ -261,41 +261,41 @@ func (ledger *Ledger) countAppliedAck(m *Member, delivery *deliveryRange, state 
 }
 
 // addHoldTime adds a hold time for some records, or takes it back if their number is negative.
-func (ledger *Ledger) addHoldTime(b *Batch, delivery *deliveryRange, at micros.Time, records int64) {
-	if at < ledger.Since {
+func (l *Ledger) addHoldTime(b *Batch, delivery *deliveryRange, at micros.Time, records int64) {
+	if at < l.Since {
 		return
 	}
 	hold := max(at.Sub(b.Acquired), 0)
-	ledger.getOrAddPeriod(&delivery.partition.Topic.Periods, at).Holds.Add(hold, records)
-	ledger.getOrAddPeriod(&b.Member.Client.Periods, at).Holds.Add(hold, records)
+	l.getOrAddPeriod(&delivery.partition.Topic.Periods, at).Holds.Add(hold, records)
+	l.getOrAddPeriod(&b.Member.Client.Periods, at).Holds.Add(hold, records)
 }
 
 // countHoldTimeAtAck counts the first Accept, Release or Reject of a range.
-func (ledger *Ledger) countHoldTimeAtAck(
+func (l *Ledger) countHoldTimeAtAck(
 	b *Batch,
 	delivery *deliveryRange,
 	status *story.LeaseStatus,
 	at micros.Time,
-	late bool,
+	ackedAfterLeaseEnd bool,
 ) {
 	// A member that was cut off before its lock ended has not worked too slowly.
 	endedByLock := delivery.cause == "" || delivery.cause == CauseLockExpired
-	afterLock := late && status.Expired && endedByLock
+	afterLock := ackedAfterLeaseEnd && status.Expired && endedByLock
 	if delivery.hasAnyFlag(flagCountedExpiry) {
 		// the lock's duration was counted in place of the real hold time
-		ledger.addHoldTime(b, delivery, status.Until, -delivery.size())
+		l.addHoldTime(b, delivery, status.Until, -delivery.size())
 	} else if afterLock {
-		ledger.countExpiry(b, delivery, status)
+		l.countExpiry(b, delivery, status)
 	}
 
-	if at < ledger.Since {
+	if at < l.Since {
 		return
 	}
 
-	ledger.addHoldTime(b, delivery, at, delivery.size())
-	ledger.addHoldTimeToTimeline(b, delivery, at)
+	l.addHoldTime(b, delivery, at, delivery.size())
+	l.addHoldTimeToTimeline(b, delivery, at)
 	took := max(b.holdTime, at.Sub(b.Acquired), 1)
-	ledger.updateMemberAndTopicCells(b.Member, delivery, at, func(c *Cell) {
+	l.updateMemberAndTopicCells(b.Member, delivery, at, func(c *Cell) {
 		if b.holdTime == 0 {
 			c.Batches++
 		}
@@ -315,20 +315,25 @@ func (ledger *Ledger) countHoldTimeAtAck(
 	b.holdTime = took
 	if afterLock {
 		b.recordLateAck(delivery, status, at)
-		ledger.addRangeToTimeline(timeline.Late, "", b.Member, delivery, at)
+		l.addRangeToTimeline(timeline.Late, "", b.Member, delivery, at)
 	}
 }
 
-// countDeliveryEnd counts a delivery once it has ended.
-func (ledger *Ledger) countDeliveryEnd(b *Batch, delivery *deliveryRange, status *story.LeaseStatus, at micros.Time) {
+// countSamplesAndExpiryAtDeliveryEnd counts a delivery once it has ended.
+func (l *Ledger) countSamplesAndExpiryAtDeliveryEnd(
+	b *Batch,
+	delivery *deliveryRange,
+	status *story.LeaseStatus,
+	at micros.Time,
+) {
 	if !status.Ended && !status.Expired {
 		return
 	}
 
 	if delivery.setFlagOnce(flagCountedEnd) {
 		delivery.partition.timelineRecorder().RaiseGauge(delivery.partition.inFlightTimelineKey(),
-			max(b.Acquired, ledger.Since), min(at, cmp.Or(status.Until, at)), delivery.size())
-		ledger.updateMemberAndTopicCells(b.Member, delivery, b.Acquired, func(c *Cell) {
+			max(b.Acquired, l.Since), min(at, cmp.Or(status.Until, at)), delivery.size())
+		l.updateMemberAndTopicCells(b.Member, delivery, b.Acquired, func(c *Cell) {
 			for fault := range Slowness {
 				if !fault.appliesToDelivery(delivery) {
 					continue
@@ -353,40 +358,40 @@ func (ledger *Ledger) countDeliveryEnd(b *Batch, delivery *deliveryRange, status
 	// An acknowledgement without a response may have settled the records, whatever the proxy has inferred since.
 	inDoubt := delivery.hasAnyFlag(flagAcked) && status.State == story.Unknown
 	isNewExpiry := status.Expired && !inDoubt && !delivery.hasAnyFlag(flagCountedExpiry)
-	if isNewExpiry && !ledger.mayBeTransactionMarker(b, delivery) {
-		ledger.countExpiry(b, delivery, status)
+	if isNewExpiry && !l.mayBeTransactionMarker(b, delivery) {
+		l.countExpiry(b, delivery, status)
 		if !delivery.hasAnyFlag(flagAcked) {
-			ledger.addHoldTime(b, delivery, min(at, status.Until), delivery.size())
+			l.addHoldTime(b, delivery, min(at, status.Until), delivery.size())
 		}
 	}
 }
 
-func (ledger *Ledger) countExpiry(b *Batch, delivery *deliveryRange, status *story.LeaseStatus) {
+func (l *Ledger) countExpiry(b *Batch, delivery *deliveryRange, status *story.LeaseStatus) {
 	delivery.flags |= flagCountedExpiry
-	ledger.addExpiredCounts(b, delivery, status, delivery.size())
+	l.addExpiredCounts(b, delivery, status, delivery.size())
 }
 
 // uncountExpiry takes back an expiry without an acknowledgement, which an unmatched ack has refuted.
-func (ledger *Ledger) uncountExpiry(b *Batch, delivery *deliveryRange, status *story.LeaseStatus) {
+func (l *Ledger) uncountExpiry(b *Batch, delivery *deliveryRange, status *story.LeaseStatus) {
 	delivery.flags &^= flagCountedExpiry
-	ledger.addExpiredCounts(b, delivery, status, -delivery.size())
-	ledger.addHoldTime(b, delivery, status.Until, -delivery.size())
+	l.addExpiredCounts(b, delivery, status, -delivery.size())
+	l.addHoldTime(b, delivery, status.Until, -delivery.size())
 }
 
-func (ledger *Ledger) addExpiredCounts(b *Batch, delivery *deliveryRange, status *story.LeaseStatus, records int64) {
+func (l *Ledger) addExpiredCounts(b *Batch, delivery *deliveryRange, status *story.LeaseStatus, records int64) {
 	at := max(status.Until, b.Acquired)
-	ledger.addToPodAndPartitionRows(timeline.Key{
+	l.addToPodAndPartitionRows(timeline.Key{
 		Measure: timeline.LockEnded,
 		Detail:  event.ReasonLockTimeout,
 	}, b.Member, delivery.partition, at, records)
 
-	ledger.updateMemberAndTopicCells(b.Member, delivery, at, func(c *Cell) {
+	l.updateMemberAndTopicCells(b.Member, delivery, at, func(c *Cell) {
 		c.Expired += records
 		c.Distinct.failed.add(delivery.deliveryCount, records)
 	})
 
 	if !delivery.hasAnyFlag(flagAcked) { // or else the member was in time, and something else went wrong
-		ledger.addFaults(b, delivery, Expiring, records)
+		l.addFaults(b, delivery, Expiring, records)
 	}
 }
 
@@ -403,19 +408,19 @@ func (fault Fault) appliesToDelivery(delivery *deliveryRange) bool {
 	return fault != Releasing || delivery.deliveryCount == 1
 }
 
-func (ledger *Ledger) countFault(b *Batch, delivery *deliveryRange, fault Fault) {
-	ledger.addFaults(b, delivery, fault, delivery.size())
+func (l *Ledger) countFault(b *Batch, delivery *deliveryRange, fault Fault) {
+	l.addFaults(b, delivery, fault, delivery.size())
 }
 
 // addFaults adds a fault for some records, or takes it back if their number is negative.
-func (ledger *Ledger) addFaults(b *Batch, delivery *deliveryRange, fault Fault, records int64) {
+func (l *Ledger) addFaults(b *Batch, delivery *deliveryRange, fault Fault, records int64) {
 	if !fault.appliesToDelivery(delivery) {
 		return
 	}
 
 	before := b.faultyRecords[fault]
 	b.faultyRecords[fault] += records
-	ledger.updateMemberAndTopicCells(b.Member, delivery, b.Acquired, func(c *Cell) {
+	l.updateMemberAndTopicCells(b.Member, delivery, b.Acquired, func(c *Cell) {
 		s := &c.Samples[fault]
 		s.Faulty += records
 		if fault == Expiring {
@@ -445,8 +450,8 @@ func (ledger *Ledger) addFaults(b *Batch, delivery *deliveryRange, fault Fault, 
 
 // countProcessingTime counts records that a member has worked on and accepted. Failures do not count, because they
 // often are immediate, or a time-out. Nor does a long job count again after its lock has expired.
-func (ledger *Ledger) countProcessingTime(b *Batch, delivery *deliveryRange, at micros.Time) {
-	if b.Acquired < ledger.Since || b.hasRepeats {
+func (l *Ledger) countProcessingTime(b *Batch, delivery *deliveryRange, at micros.Time) {
+	if b.Acquired < l.Since || b.hasRepeats {
 		return
 	}
 	if b.pacePartition == nil {
@@ -456,7 +461,7 @@ func (ledger *Ledger) countProcessingTime(b *Batch, delivery *deliveryRange, at 
 	took := float64(max(at.Sub(b.Acquired), 1))
 	perRecord := math.Log(took / float64(b.acceptedRecords+delivery.size()))
 	now := logTimeSums{perBatch: math.Log(took), PerRecord: perRecord, perRecordSquared: perRecord * perRecord}
-	ledger.updateMemberAndTopicCells(b.Member, &deliveryRange{partition: b.pacePartition}, b.Acquired, func(c *Cell) {
+	l.updateMemberAndTopicCells(b.Member, &deliveryRange{partition: b.pacePartition}, b.Acquired, func(c *Cell) {
 		s := &c.Samples[Slowness]
 		if b.acceptedRecords == 0 {
 			s.Batches++

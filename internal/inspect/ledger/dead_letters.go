@@ -56,12 +56,12 @@ func deadLetterStateOf(l *event.DeadLetters) deadLetterState {
 	return deadLetterProduced
 }
 
-func (ledger *Ledger) recordDeadLettersOfEvent(e *story.Event) {
+func (l *Ledger) recordDeadLettersOfEvent(e *story.Event) {
 	if len(e.DeadLetters) == 0 {
 		return
 	}
 
-	p := ledger.getOrAddPartition(e)
+	p := l.getOrAddPartition(e)
 	if p == nil {
 		return
 	}
@@ -71,7 +71,7 @@ func (ledger *Ledger) recordDeadLettersOfEvent(e *story.Event) {
 		named := &e.DeadLetters[i]
 		deliveryCount := uint8(min(max(named.DeliveryCount, 0), maxDeliveryCount))
 		now := recordEnding{deadLetter: deadLetterStateOf(named), inferredAtCount: deliveryCount}
-		if now.deadLetter == deadLetterLost && at > ledger.until {
+		if now.deadLetter == deadLetterLost && at > l.until {
 			now.deadLetter = deadLetterLostLater
 		}
 
@@ -81,11 +81,11 @@ func (ledger *Ledger) recordDeadLettersOfEvent(e *story.Event) {
 			}
 
 			p.recordNoPayloadExample(e, named, int64(r.First))
-			ledger.updateDeadLetterState(e, p, now, int64(r.First), int64(r.Last))
-			if lossCauses[now.deadLetter] != "" && ledger.Since <= at && at <= ledger.until {
-				ledger.deliveryEnds = append(ledger.deliveryEnds, deliveryEnd{
+			l.updateDeadLetterState(e, p, now, int64(r.First), int64(r.Last))
+			if lossCauses[now.deadLetter] != "" && l.Since <= at && at <= l.until {
+				l.deliveryEnds = append(l.deliveryEnds, deliveryEnd{
 					partition:     p,
-					member:        ledger.resolveDeadLetterSender(e, p),
+					member:        l.resolveDeadLetterSender(e, p),
 					first:         int64(r.First),
 					last:          int64(r.Last),
 					at:            at,
@@ -98,7 +98,7 @@ func (ledger *Ledger) recordDeadLettersOfEvent(e *story.Event) {
 }
 
 // updateDeadLetterState applies what an event says about the dead letters of some records.
-func (ledger *Ledger) updateDeadLetterState(e *story.Event, p *Partition, reported recordEnding, first, last int64) {
+func (l *Ledger) updateDeadLetterState(e *story.Event, p *Partition, reported recordEnding, first, last int64) {
 	at := eventTime(e)
 	state := reported.deadLetter
 	var spooled int64 // how many more wait than before
@@ -106,22 +106,22 @@ func (ledger *Ledger) updateDeadLetterState(e *story.Event, p *Partition, report
 		if state == deadLetterExisting { // it is no new dead letter, so nothing counts it
 			r.Value.deadLetter = state
 			r.Value.inferredAtCount = reported.inferredAtCount
-			ledger.Used.Marks += p.endings.Set(r.First, r.Last, r.Value)
+			l.Used.Marks += p.endings.Set(r.First, r.Last, r.Value)
 			continue
 		}
 
 		before := r.Value.deadLetter
-		inPeriod := ledger.Since <= at && at <= ledger.until
+		inPeriod := l.Since <= at && at <= l.until
 		if before >= state {
 			// After a reset of its group, a record gets another dead letter. A window does not know whether it still
 			// counts the first.
 			isNew := !r.Value.counted ||
-				(ledger.Options.Window > 0 && p.History.At(r.First, r.First).Value.repeatedCount > 0)
+				(l.Options.Window > 0 && p.History.At(r.First, r.First).Value.repeatedCount > 0)
 			reportsDeadLetter := e.Type == event.TypeAck && state.exists()
 			if reportsDeadLetter && inPeriod && isNew {
 				r.Value.counted = true
-				ledger.Used.Marks += p.endings.Set(r.First, r.Last, r.Value)
-				ledger.getOrAddPeriod(&p.Topic.Periods, at).Letters += r.Size()
+				l.Used.Marks += p.endings.Set(r.First, r.Last, r.Value)
+				l.getOrAddPeriod(&p.Topic.Periods, at).Letters += r.Size()
 			}
 			continue
 		}
@@ -134,10 +134,10 @@ func (ledger *Ledger) updateDeadLetterState(e *story.Event, p *Partition, report
 		wasCounted := r.Value.counted
 		isNewInPeriod := inPeriod && !before.exists()
 		r.Value.counted = state.exists() && (wasCounted || isNewInPeriod)
-		ledger.Used.Marks += p.endings.Set(r.First, r.Last, r.Value)
+		l.Used.Marks += p.endings.Set(r.First, r.Last, r.Value)
 
-		if at <= ledger.until {
-			ledger.addToTimeline(p, timeline.Key{
+		if at <= l.until {
+			l.addToTimeline(p, timeline.Key{
 				Measure: timeline.DeadLetters,
 				Detail:  deadLetterStateNames[state],
 				Of:      timeline.Group,
@@ -153,12 +153,12 @@ func (ledger *Ledger) updateDeadLetterState(e *story.Event, p *Partition, report
 		switch {
 		case !inPeriod:
 		case state.exists() && !before.exists():
-			ledger.getOrAddPeriod(&p.Topic.Periods, at).Letters += r.Size()
+			l.getOrAddPeriod(&p.Topic.Periods, at).Letters += r.Size()
 			if state == deadLetterSpooled {
-				ledger.topicTotalCellAt(p.Topic, at).Spooled += r.Size()
+				l.topicTotalCellAt(p.Topic, at).Spooled += r.Size()
 			}
 		case !state.exists() && wasCounted:
-			ledger.getOrAddPeriod(&p.Topic.Periods, at).Letters -= r.Size()
+			l.getOrAddPeriod(&p.Topic.Periods, at).Letters -= r.Size()
 		}
 	}
 
@@ -183,8 +183,8 @@ type deadLetterFailures struct {
 	Deliveries  deliveriesByCount
 }
 
-func (ledger *Ledger) recordDeadLetterFailure(e *story.Event, t *Topic) {
-	if eventTime(e) < ledger.Since || len(e.Ack.Delivery) == 0 {
+func (l *Ledger) recordDeadLetterFailure(e *story.Event, t *Topic) {
+	if eventTime(e) < l.Since || len(e.Ack.Delivery) == 0 {
 		return
 	}
 

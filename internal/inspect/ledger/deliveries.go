@@ -108,12 +108,12 @@ func (m *Member) getOrAddBatch(acquired micros.Time) *Batch {
 
 // removeFinishedRanges also removes the batch if no range is left. A range whose share.acquire may still be read stays,
 // as when files come newest first. Otherwise that event would look like another delivery.
-func (ledger *Ledger) removeFinishedRanges(b *Batch) {
+func (l *Ledger) removeFinishedRanges(b *Batch) {
 	before := len(b.ranges)
 	b.ranges = slices.DeleteFunc(b.ranges, func(delivery deliveryRange) bool {
 		return delivery.hasAnyFlag(flagFinished) && !delivery.hasAnyFlag(flagNoAcquireEvent)
 	})
-	ledger.Used.Ranges -= before - len(b.ranges)
+	l.Used.Ranges -= before - len(b.ranges)
 
 	if len(b.ranges) > 0 {
 		if cap(b.ranges) > 4*len(b.ranges) {
@@ -129,7 +129,7 @@ func (ledger *Ledger) removeFinishedRanges(b *Batch) {
 // splitOutRange returns the range that begins at first and ends at last or before, and splits a larger range for that.
 // If no range has first, it returns nil. In both cases, end is the last offset for which the result holds. The range is
 // valid until the next change of the batch.
-func (ledger *Ledger) splitOutRange(b *Batch, p *Partition, first, last int64) (delivery *deliveryRange, end int64) {
+func (l *Ledger) splitOutRange(b *Batch, p *Partition, first, last int64) (delivery *deliveryRange, end int64) {
 	// An acknowledgement goes through its offsets in order, so the rest of the latest split is the likely one.
 	for i := len(b.ranges) - 1; i >= 0; i-- {
 		found := &b.ranges[i]
@@ -147,10 +147,10 @@ func (ledger *Ledger) splitOutRange(b *Batch, p *Partition, first, last int64) (
 		end = found.last
 
 		if whole.first < first {
-			ledger.addRange(b, whole, whole.first, first-1)
+			l.addRange(b, whole, whole.first, first-1)
 		}
 		if whole.last > end {
-			ledger.addRange(b, whole, end+1, whole.last)
+			l.addRange(b, whole, end+1, whole.last)
 		}
 		return &b.ranges[i], end
 	}
@@ -158,17 +158,17 @@ func (ledger *Ledger) splitOutRange(b *Batch, p *Partition, first, last int64) (
 	return nil, last
 }
 
-func (ledger *Ledger) addRange(b *Batch, template deliveryRange, first, last int64) *deliveryRange {
+func (l *Ledger) addRange(b *Batch, template deliveryRange, first, last int64) *deliveryRange {
 	template.first = first
 	template.last = last
 	b.ranges = append(b.ranges, template)
 	b.Member.raiseHighestOffset(template.partition, last)
-	ledger.Used.Ranges++
+	l.Used.Ranges++
 	return &b.ranges[len(b.ranges)-1]
 }
 
-func (ledger *Ledger) addNewDelivery(b *Batch, template deliveryRange, first, last int64) *deliveryRange {
-	delivery := ledger.addRange(b, template, first, last)
+func (l *Ledger) addNewDelivery(b *Batch, template deliveryRange, first, last int64) *deliveryRange {
+	delivery := l.addRange(b, template, first, last)
 	p := delivery.partition
 	b.records += delivery.size()
 	p.Highest = max(p.Highest, last)
@@ -177,17 +177,17 @@ func (ledger *Ledger) addNewDelivery(b *Batch, template deliveryRange, first, la
 	if delivery.deliveryCount == 1 {
 		p.AdvancedAt = max(p.AdvancedAt, b.Acquired)
 	}
-	if delivery.deliveryCount == 1 && b.Acquired < ledger.Since {
+	if delivery.deliveryCount == 1 && b.Acquired < l.Since {
 		p.advancedBeforePeriodAt = max(p.advancedBeforePeriodAt, b.Acquired)
 	}
 
 	p.Topic.Group.HighestCount = max(p.Topic.Group.HighestCount, int(delivery.deliveryCount))
-	ledger.addDeliveryToHistory(b, delivery)
-	ledger.countDelivery(b, delivery)
-	ledger.addToBursts(b, delivery)
+	l.addDeliveryToHistory(b, delivery)
+	l.countDelivery(b, delivery)
+	l.addToDeliveryBursts(b, delivery)
 
 	if b.records == delivery.size() {
-		ledger.addBatchToTimeline(b, p)
+		l.addBatchToTimeline(b, p)
 	}
 	return delivery
 }
@@ -205,15 +205,15 @@ func (b *Batch) recordLockDuration(t *Topic, lock micros.Duration) {
 }
 
 // applyAcquireEvent applies a share.acquire event.
-func (ledger *Ledger) applyAcquireEvent(e *story.Event) {
-	p, m := ledger.resolvePartitionAndMember(e)
+func (l *Ledger) applyAcquireEvent(e *story.Event) {
+	p, m := l.resolvePartitionAndMember(e)
 	if m == nil {
 		return
 	}
 
 	for _, offset := range e.Lease.Markers {
 		if isValidRange(offset, offset) {
-			ledger.markOffsetsWithoutRecord(p, int64(offset), int64(offset))
+			l.markOffsetsWithoutRecord(p, int64(offset), int64(offset))
 		}
 	}
 
@@ -225,30 +225,30 @@ func (ledger *Ledger) applyAcquireEvent(e *story.Event) {
 		p.Topic.limitKnown = true
 	}
 	if e.Lease.ThrottleMs > 0 {
-		ledger.countThrottling(e, b, p)
+		l.countQuotaThrottling(e, b, p)
 	}
 
 	for i := range e.Lease.Ranges {
 		if r := &e.Lease.Ranges[i]; isValidDelivery(r) {
-			ledger.applyAcquiredRange(e, b, p, r)
+			l.applyAcquiredRange(e, b, p, r)
 		}
 	}
 
-	ledger.matchWaitingAcksToBatch(b, p)
-	ledger.removeFinishedRanges(b)
+	l.matchWaitingAcksToBatch(b, p)
+	l.removeFinishedRanges(b)
 }
 
-// countThrottling is for a delivery that a quota has delayed, before its records are added to their batch.
-func (ledger *Ledger) countThrottling(e *story.Event, b *Batch, p *Partition) {
+// countQuotaThrottling is for a delivery that a quota has delayed, before its records are added to their batch.
+func (l *Ledger) countQuotaThrottling(e *story.Event, b *Batch, p *Partition) {
 	firstInResponse := b.records == 0 // each partition of the response states the same delay
 	if firstInResponse {
-		ledger.addToTimeline(p, timeline.Key{
+		l.addToTimeline(p, timeline.Key{
 			Measure: timeline.Throttled,
 			Of:      b.Member.Subject,
 		}, b.Acquired, e.Lease.ThrottleMs)
 	}
 
-	ledger.updateMemberAndTopicCells(b.Member, &deliveryRange{partition: p}, b.Acquired, func(c *Cell) {
+	l.updateMemberAndTopicCells(b.Member, &deliveryRange{partition: p}, b.Acquired, func(c *Cell) {
 		c.throttled += int64(e.Lease.Records)
 		if firstInResponse {
 			c.ThrottleTime += micros.FromMillis(e.Lease.ThrottleMs)
@@ -257,11 +257,11 @@ func (ledger *Ledger) countThrottling(e *story.Event, b *Batch, p *Partition) {
 }
 
 // applyAcquiredRange applies one range of a share.acquire event. Its markers are no records.
-func (ledger *Ledger) applyAcquiredRange(e *story.Event, b *Batch, p *Partition, r *event.Delivery) {
+func (l *Ledger) applyAcquiredRange(e *story.Event, b *Batch, p *Partition, r *event.Delivery) {
 	if r.Count == 1 {
 		first := int64(r.First) + 1
 		p.firstLoggedOffset = Earliest(p.firstLoggedOffset, first)
-		ledger.updateMemberAndTopicCells(b.Member, &deliveryRange{partition: p}, b.Acquired, func(c *Cell) {
+		l.updateMemberAndTopicCells(b.Member, &deliveryRange{partition: p}, b.Acquired, func(c *Cell) {
 			c.extent.merge(&deliveredOffsets{
 				Lowest:               first,
 				lowestFirstDelivery:  first,
@@ -274,22 +274,22 @@ func (ledger *Ledger) applyAcquiredRange(e *story.Event, b *Batch, p *Partition,
 	for offsets := range p.markers.Within(int64(r.First), int64(r.Last)) {
 		isMarker := offsets.Value
 		if !isMarker {
-			ledger.addAcquiredRecords(e, b, deliveryRange{
+			l.addAcquiredRecords(e, b, deliveryRange{
 				partition:     p,
 				deliveryCount: clampedDeliveryCount(r),
 			}, offsets.First, offsets.Last)
 		} else if r.Count > 1 {
-			p.recordRedeliveredMarker(b, offsets.First, int64(r.Count))
+			p.recordRedeliveredTxnMarker(b, offsets.First, int64(r.Count))
 		}
 	}
 }
 
 // addAcquiredRecords adds the ranges that are missing from the batch. A range is there already if a later event about
 // it was read first.
-func (ledger *Ledger) addAcquiredRecords(e *story.Event, b *Batch, template deliveryRange, first, last int64) {
+func (l *Ledger) addAcquiredRecords(e *story.Event, b *Batch, template deliveryRange, first, last int64) {
 	for end := first - 1; end < last; first = end + 1 {
 		var delivery *deliveryRange
-		delivery, end = ledger.splitOutRange(b, template.partition, first, last)
+		delivery, end = l.splitOutRange(b, template.partition, first, last)
 		if delivery == nil && e.RecoveredFrom != "" { // after a crash, an event can be written again under a new number
 			known := template.partition.History.At(first, end)
 			end = known.Last
@@ -299,28 +299,28 @@ func (ledger *Ledger) addAcquiredRecords(e *story.Event, b *Batch, template deli
 		}
 
 		if delivery == nil {
-			delivery = ledger.addNewDelivery(b, template, first, end)
+			delivery = l.addNewDelivery(b, template, first, end)
 		}
 
 		delivery.lease.Apply(e, first)
 		if delivery.hasAnyFlag(flagNoAcquireEvent) { // it is no marker after all, so an expiry counts now
 			delivery.flags &^= flagNoAcquireEvent
 			status := delivery.lease.Status()
-			ledger.countDeliveryEnd(b, delivery, &status, status.Changed)
+			l.countSamplesAndExpiryAtDeliveryEnd(b, delivery, &status, status.Changed)
 		}
 	}
 }
 
 // resolvePartitionAndMember returns the partition and the member of an event. The member is nil if the event does not
 // count.
-func (ledger *Ledger) resolvePartitionAndMember(e *story.Event) (*Partition, *Member) {
-	p := ledger.getOrAddPartition(e)
+func (l *Ledger) resolvePartitionAndMember(e *story.Event) (*Partition, *Member) {
+	p := l.getOrAddPartition(e)
 	if p == nil {
 		return nil, nil
 	}
-	m := ledger.getOrAddMember(e)
-	if m != nil && ledger.detectDuplicateFromChainedProxy(e, p, m) {
-		ledger.recordDeadLettersOfEvent(e)
+	m := l.getOrAddMember(e)
+	if m != nil && l.detectDuplicateFromChainedProxy(e, p, m) {
+		l.recordDeadLettersOfEvent(e)
 		return p, nil
 	}
 	return p, m
@@ -328,7 +328,7 @@ func (ledger *Ledger) resolvePartitionAndMember(e *story.Event) (*Partition, *Me
 
 // forEachRangeOfDelivery calls apply for the ranges of a logged delivery, from first to last. It adds the ranges that
 // the log has not shown yet.
-func (ledger *Ledger) forEachRangeOfDelivery(
+func (l *Ledger) forEachRangeOfDelivery(
 	e *story.Event,
 	b *Batch,
 	p *Partition,
@@ -338,7 +338,7 @@ func (ledger *Ledger) forEachRangeOfDelivery(
 ) {
 	template := deliveryRange{partition: p, deliveryCount: clampedDeliveryCount(logged), flags: flagNoAcquireEvent}
 	for first <= last {
-		delivery, end := ledger.splitOutRange(b, p, first, last)
+		delivery, end := l.splitOutRange(b, p, first, last)
 		if delivery == nil {
 			marker := p.markers.At(first, end)
 			known := p.History.At(first, marker.Last)
@@ -346,14 +346,14 @@ func (ledger *Ledger) forEachRangeOfDelivery(
 			switch {
 			case marker.Value:
 			case !known.Value.hasDeliveryCount(template.deliveryCount) || hasAppliedFinalAck(e, first):
-				delivery = ledger.addNewDelivery(b, template, first, end)
+				delivery = l.addNewDelivery(b, template, first, end)
 			case e.Type != event.TypeAck && e.Lease.Reason != event.ReasonReleased &&
 				b.Acquired < b.Member.Origin.readSince:
 				// the known delivery count belonged to another delivery
-				delivery = ledger.addNewDelivery(b, template, first, end)
+				delivery = l.addNewDelivery(b, template, first, end)
 			case e.Lease.Reason == event.ReasonReleased:
 				// Older releases name the delivery limit only after the Release, whose range is gone by then.
-				delivery = ledger.addRange(b, template, first, end)
+				delivery = l.addRange(b, template, first, end)
 				delivery.flags = flagAcked | flagReleased | flagCountedEnd | flagCountedAppliedAck
 			} // Any other event is about a delivery that has ended.
 		}
@@ -387,8 +387,8 @@ var lapseCauses = map[string]Cause{
 }
 
 // applyLapseEvent applies a share.lease_lapsed or share.presumed_archived event.
-func (ledger *Ledger) applyLapseEvent(e *story.Event) {
-	p, m := ledger.resolvePartitionAndMember(e)
+func (l *Ledger) applyLapseEvent(e *story.Event) {
+	p, m := l.resolvePartitionAndMember(e)
 	if m == nil {
 		return
 	}
@@ -404,10 +404,10 @@ func (ledger *Ledger) applyLapseEvent(e *story.Event) {
 
 		if !r.Acquired.IsZero() {
 			b := m.getOrAddBatch(micros.FromTime(r.Acquired))
-			ledger.forEachRangeOfDelivery(e, b, p, r, int64(r.First), int64(r.Last), func(delivery *deliveryRange) {
-				ledger.applyLapseToRange(e, r, b, delivery)
+			l.forEachRangeOfDelivery(e, b, p, r, int64(r.First), int64(r.Last), func(delivery *deliveryRange) {
+				l.applyLapseToRange(e, r, b, delivery)
 			})
-			ledger.removeFinishedRanges(b)
+			l.removeFinishedRanges(b)
 			continue
 		}
 
@@ -415,27 +415,27 @@ func (ledger *Ledger) applyLapseEvent(e *story.Event) {
 			b, end := m.latestBatchWithOffset(p, clampedDeliveryCount(r), first, int64(r.Last))
 			if b != nil {
 				var delivery *deliveryRange
-				delivery, end = ledger.splitOutRange(b, p, first, end)
-				ledger.applyLapseToRange(e, r, b, delivery)
+				delivery, end = l.splitOutRange(b, p, first, end)
+				l.applyLapseToRange(e, r, b, delivery)
 			}
 			first = end + 1
 		}
 	}
 }
 
-func (ledger *Ledger) applyLapseToRange(e *story.Event, r *event.Delivery, b *Batch, delivery *deliveryRange) {
+func (l *Ledger) applyLapseToRange(e *story.Event, r *event.Delivery, b *Batch, delivery *deliveryRange) {
 	at := eventTime(e)
 	delivery.lease.Apply(e, delivery.first)
 	if e.Lease.Reason == event.ReasonReleased {
 		delivery.flags &^= flagFinished
 		if delivery.setFlagOnce(flagReleased) && !delivery.hasAnyFlag(flagAcked) {
-			ledger.addReleaseToHistory(delivery)
+			l.addReleaseToHistory(delivery)
 		}
 		return
 	}
 
 	if delivery.first < delivery.partition.historyEvictedBelow {
-		ledger.Dropped.add(at, &ledger.Dropped.Undecided, delivery.size())
+		l.Dropped.add(at, &l.Dropped.Undecided, delivery.size())
 	}
 
 	cause := lapseCauses[e.Lease.Reason]
@@ -443,11 +443,11 @@ func (ledger *Ledger) applyLapseToRange(e *story.Event, r *event.Delivery, b *Ba
 		cause = CauseLockExpired
 	}
 	if cause != CauseLockExpired { // countExpiry records an expiry
-		ledger.addRangeToTimeline(timeline.LockEnded, e.Lease.Reason, b.Member, delivery, at)
+		l.addRangeToTimeline(timeline.LockEnded, e.Lease.Reason, b.Member, delivery, at)
 	}
 
 	if e.Type == event.TypePresumedArchived {
-		ledger.addToTimeline(delivery.partition, timeline.Key{
+		l.addToTimeline(delivery.partition, timeline.Key{
 			Measure: timeline.LastDelivery,
 			Of:      timeline.Group,
 		}, at, delivery.size())
@@ -455,5 +455,5 @@ func (ledger *Ledger) applyLapseToRange(e *story.Event, r *event.Delivery, b *Ba
 
 	delivery.cause = cmp.Or(delivery.cause, cause)
 	status := delivery.lease.Status()
-	ledger.countDeliveryEnd(b, delivery, &status, at)
+	l.countSamplesAndExpiryAtDeliveryEnd(b, delivery, &status, at)
 }

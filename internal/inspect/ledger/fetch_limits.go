@@ -15,9 +15,9 @@ import (
 
 // This file tells whose deliveries the proxies have paused or limited, and when.
 
-func (ledger *Ledger) recordFetchLimitEvent(e *story.Event) {
-	if l := e.Control.Limit; l != nil && (ledger.Options.Group == "" || l.Group == ledger.Options.Group) {
-		ledger.limitReports.Add(&e.Event)
+func (l *Ledger) recordFetchLimitEvent(e *story.Event) {
+	if limit := e.Control.Limit; limit != nil && (l.Options.Group == "" || limit.Group == l.Options.Group) {
+		l.limitReports.Add(&e.Event)
 	}
 }
 
@@ -82,7 +82,7 @@ func SpanOfLimit(l *limitlog.Limit) Span {
 func (v *View) spanOfLimitOnMember(l *limitlog.Limit, m *Member) (during Span) {
 	for _, p := range l.Parts {
 		_, met := p.Members[m.ID]
-		mayBeOmitted := func() bool { return l.MembersOmitted && partHasClientID(&p, m.Client.ID) }
+		mayBeOmitted := func() bool { return l.MembersOmitted && proxyLimitHasClientID(&p, m.Client.ID) }
 		coveredOnProxy := p.Proxy == m.Client.Proxy && (l.AllMembers || mayBeOmitted())
 		if met || coveredOnProxy {
 			during = during.With(Span{From: p.From, To: p.To, Ongoing: p.State == limitlog.Active})
@@ -95,7 +95,7 @@ func (v *View) spanOfLimitOnMember(l *limitlog.Limit, m *Member) (during Span) {
 	return during
 }
 
-func partHasClientID(p *limitlog.ProxyLimit, clientID string) bool {
+func proxyLimitHasClientID(p *limitlog.ProxyLimit, clientID string) bool {
 	for _, met := range p.Members {
 		if met == clientID {
 			return true

@@ -78,7 +78,7 @@ func (v *View) partitionConsumedSince(account *Account) micros.Time {
 	switch {
 	case v.autoOffsetReset(account.Topic) == "earliest":
 		from = began.loggedSince
-	case account.Lowest == 0, v.isFirstDeliveryLate(account):
+	case account.Lowest == 0, v.isFirstDeliveryAfterGroupStartup(account):
 		from = began.firstDeliveryAt
 	}
 	return max(from, v.From.Add(MinTroubleDuration), micros.FromTime(v.CompleteSince))
@@ -114,9 +114,9 @@ func (account *Account) isUnstarted() bool {
 	return isReported && account.Lowest <= 0 && account.Broker.Start < 0
 }
 
-// isFirstDeliveryLate reports whether the first delivery of a partition is no part of its group's start: it is much
-// later, or a member has left before it.
-func (v *View) isFirstDeliveryLate(account *Account) bool {
+// isFirstDeliveryAfterGroupStartup reports whether the first delivery of a partition is no part of its group's start:
+// it is much later, or a member has left before it.
+func (v *View) isFirstDeliveryAfterGroupStartup(account *Account) bool {
 	at := account.timeOffsetWasPassed(account.Lowest - 1)
 	leftBefore := func(m *Member) bool { return v.IsGone(m) && m.LastSeen < at.Add(-account.Topic.Width) }
 	return at > v.startsByGroup[account.Topic.Group.Name].startedUpBy.Add(account.Topic.Width) ||

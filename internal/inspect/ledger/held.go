@@ -80,8 +80,8 @@ type redeliveredMarker struct {
 	From, Until micros.Time
 }
 
-// recordRedeliveredMarker keeps the latest marker of a partition that may have filled the window.
-func (p *Partition) recordRedeliveredMarker(b *Batch, offset, deliveries int64) {
+// recordRedeliveredTxnMarker keeps the latest marker of a partition that may have filled the window.
+func (p *Partition) recordRedeliveredTxnMarker(b *Batch, offset, deliveries int64) {
 	lock := cmp.Or(b.Lock, DefaultLock)
 	m := &redeliveredMarker{
 		Offset: offset,

@@ -13,9 +13,9 @@ var certainCauses = []Cause{CauseRejected, CauseDeliveryLimit, CauseDeadLetterLo
 
 // Records returns the records with an outcome, each once, in the order of their groups, topics, partitions and offsets.
 // Replayed records stay in the list. The list is complete only with Options.KeepRecords.
-func (ledger *Ledger) Records(kind Outcome, o ExternalFacts) []Range {
+func (l *Ledger) Records(kind Outcome, o ExternalFacts) []Range {
 	o.ignoresReplays = true
-	list := rangeList{view: ledger.View(o), kind: kind, ranges: []Range{}}
+	list := rangeList{view: l.View(o), kind: kind, ranges: []Range{}}
 	list.addClassifiedRanges()
 
 	for _, t := range list.view.Topics() {
@@ -23,9 +23,9 @@ func (ledger *Ledger) Records(kind Outcome, o ExternalFacts) []Range {
 			list.addSkippedInPause(t)
 		}
 		for _, account := range list.view.Accounts[t] {
-			list.addHoles(account)
+			list.addUnloggedRanges(account)
 			if kind == OutcomeUnknown {
-				list.addUnknownEnds(account)
+				list.addRangesWithUnknownOutcome(account)
 			}
 		}
 	}
@@ -49,8 +49,8 @@ func (l *rangeList) addClassifiedRanges() {
 	if l.kind == OutcomeSpooled {
 		all = classifyStillSpooled(all)
 	}
-	all = slices.DeleteFunc(all, func(item classification) bool { return item.kind != l.kind })
-	slices.SortFunc(all, func(a, b classification) int {
+	all = slices.DeleteFunc(all, func(item rangeOutcome) bool { return item.kind != l.kind })
+	slices.SortFunc(all, func(a, b rangeOutcome) int {
 		return cmp.Or(comparePartitions(a.partition, b.partition), cmp.Compare(a.first, b.first))
 	})
 	for _, item := range all {
@@ -60,26 +60,26 @@ func (l *rangeList) addClassifiedRanges() {
 
 func (l *rangeList) addSkippedInPause(t *Topic) {
 	for _, skipped := range l.view.PauseRiskOf(t).skippedRanges {
-		l.add(classification{deliveryEnd: skipped, cause: CauseSkippedInPause})
+		l.add(rangeOutcome{deliveryEnd: skipped, cause: CauseSkippedInPause})
 	}
 }
 
-func (l *rangeList) addHoles(account *Account) {
+func (l *rangeList) addUnloggedRanges(account *Account) {
 	for _, h := range account.Holes {
 		offsets := deliveryEnd{partition: account.Partition, first: h.First, last: h.Last, at: h.At}
 		switch {
 		case l.kind == OutcomeUnseen && HoleCauses[h.Kind] != "":
-			l.add(classification{deliveryEnd: offsets, cause: HoleCauses[h.Kind]})
+			l.add(rangeOutcome{deliveryEnd: offsets, cause: HoleCauses[h.Kind]})
 		case l.kind == OutcomeUnknown && h.Kind >= HoleOtherProxy:
-			l.add(classification{deliveryEnd: offsets, cause: CauseNotLogged})
+			l.add(rangeOutcome{deliveryEnd: offsets, cause: CauseNotLogged})
 		}
 	}
 }
 
-func (l *rangeList) addUnknownEnds(account *Account) {
+func (l *rangeList) addRangesWithUnknownOutcome(account *Account) {
 	for unknown := range account.unknown.All() {
 		for latest := range account.unsettled.Within(unknown.First, unknown.Last) {
-			l.add(classification{cause: CauseEndNotLogged, deliveryEnd: deliveryEnd{
+			l.add(rangeOutcome{cause: CauseEndNotLogged, deliveryEnd: deliveryEnd{
 				partition:     account.Partition,
 				first:         latest.First,
 				last:          latest.Last,
@@ -92,7 +92,7 @@ func (l *rangeList) addUnknownEnds(account *Account) {
 }
 
 // add appends the records of a classification, divided by their dead letters and replays. Its member may be nil.
-func (l *rangeList) add(item classification) {
+func (l *rangeList) add(item rangeOutcome) {
 	t := item.partition.Topic
 	r := Range{
 		Kind:         l.kind,

@@ -73,39 +73,41 @@ func (d *droppedCounts) add(at micros.Time, counter *int64, n int64) {
 	d.lastAt = max(d.lastAt, at)
 }
 
-func (p *Partition) countMarks() int { return p.markers.Len() + p.endings.Len() + p.released.Len() }
+func (p *Partition) countMarkersEndingsAndReleases() int {
+	return p.markers.Len() + p.endings.Len() + p.released.Len()
+}
 
 // enforceMemoryLimits makes room. Each step halves what it shrinks, so its cost is constant for each event on average.
-func (ledger *Ledger) enforceMemoryLimits() {
-	if ledger.Used.Cells > ledger.Limits.Cells {
-		ledger.widenIntervalsOfLargestSeries(ledger.memberSeriesByWidth(), &ledger.Used.Cells, &ledger.Limits.Cells)
+func (l *Ledger) enforceMemoryLimits() {
+	if l.Used.Cells > l.Limits.Cells {
+		l.widenIntervalsOfLargestSeries(l.memberSeriesByWidth(), &l.Used.Cells, &l.Limits.Cells)
 	}
-	if ledger.Used.TotalCells > ledger.Limits.TotalCells {
-		ledger.widenIntervalsOfLargestSeries(ledger.topicSeriesByWidth(), &ledger.Used.TotalCells,
-			&ledger.Limits.TotalCells)
+	if l.Used.TotalCells > l.Limits.TotalCells {
+		l.widenIntervalsOfLargestSeries(l.topicSeriesByWidth(), &l.Used.TotalCells,
+			&l.Limits.TotalCells)
 	}
-	if ledger.Used.Ranges > ledger.Limits.Ranges || len(ledger.deliveryEnds) > ledger.Limits.Outcomes {
-		ledger.foldOldestIntoTotals(ledger.Used.Ranges/2, len(ledger.deliveryEnds)/2)
+	if l.Used.Ranges > l.Limits.Ranges || len(l.deliveryEnds) > l.Limits.Outcomes {
+		l.foldOldestIntoTotals(l.Used.Ranges/2, len(l.deliveryEnds)/2)
 	}
-	if ledger.Used.Runs > ledger.Limits.Runs {
-		ledger.evictOldHistoryRanges()
+	if l.Used.Runs > l.Limits.Runs {
+		l.evictOldHistoryRanges()
 	}
 
-	if ledger.Used.Marks > ledger.Limits.Marks {
-		ledger.evictOldMarks()
+	if l.Used.Marks > l.Limits.Marks {
+		l.evictOldMarkersEndingsAndReleases()
 	}
-	if ledger.Used.Bursts > ledger.Limits.Bursts+2*len(ledger.partitions) {
-		ledger.mergeBurstsToSaveMemory()
+	if l.Used.Bursts > l.Limits.Bursts+2*len(l.partitions) {
+		l.mergeBurstsToSaveMemory()
 	}
-	if ledger.Used.SequenceRuns > ledger.Limits.SequenceRuns {
-		ledger.evictOldSequenceNumbers()
+	if l.Used.SequenceRuns > l.Limits.SequenceRuns {
+		l.evictOldSequenceNumbers()
 	}
 }
 
 // memberSeriesByWidth groups the series of members by the interval width that they share.
-func (ledger *Ledger) memberSeriesByWidth() map[*micros.Duration][]*Series {
+func (l *Ledger) memberSeriesByWidth() map[*micros.Duration][]*Series {
 	all := map[*micros.Duration][]*Series{}
-	for _, m := range ledger.members {
+	for _, m := range l.members {
 		for _, s := range m.Series {
 			all[&s.Topic.Width] = append(all[&s.Topic.Width], s)
 		}
@@ -113,9 +115,9 @@ func (ledger *Ledger) memberSeriesByWidth() map[*micros.Duration][]*Series {
 	return all
 }
 
-func (ledger *Ledger) topicSeriesByWidth() map[*micros.Duration][]*Series {
+func (l *Ledger) topicSeriesByWidth() map[*micros.Duration][]*Series {
 	all := map[*micros.Duration][]*Series{}
-	for _, g := range ledger.GroupsByName {
+	for _, g := range l.GroupsByName {
 		for _, t := range g.Topics {
 			all[&t.TotalWidth] = []*Series{&t.Total}
 		}
@@ -124,25 +126,25 @@ func (ledger *Ledger) topicSeriesByWidth() map[*micros.Duration][]*Series {
 }
 
 // evictOldHistoryRanges forgets the lower half of each history that is longer than the average.
-func (ledger *Ledger) evictOldHistoryRanges() {
-	ledger.foldOldestIntoTotals(ledger.Used.Ranges, len(ledger.deliveryEnds)) // while their histories are there
-	average := ledger.Used.Runs / len(ledger.partitions)
-	for _, p := range ledger.partitions {
+func (l *Ledger) evictOldHistoryRanges() {
+	l.foldOldestIntoTotals(l.Used.Ranges, len(l.deliveryEnds)) // while their histories are there
+	average := l.Used.Runs / len(l.partitions)
+	for _, p := range l.partitions {
 		if p.History.Len() < max(average, 1) {
 			continue
 		}
-		ledger.Used.Runs -= p.History.Len()
+		l.Used.Runs -= p.History.Len()
 		p.historyEvictedBelow = max(p.historyEvictedBelow, p.History.DropLowerHalf())
-		ledger.Used.Runs += p.History.Len()
+		l.Used.Runs += p.History.Len()
 	}
 }
 
-// evictOldMarks drops the lower half of long lists of markers, endings and releases.
-func (ledger *Ledger) evictOldMarks() {
-	ledger.foldOldestIntoTotals(ledger.Used.Ranges, len(ledger.deliveryEnds))
-	average := ledger.Used.Marks / len(ledger.partitions)
-	ledger.Used.Marks = 0
-	for _, p := range ledger.partitions {
+// evictOldMarkersEndingsAndReleases drops the lower half of long lists of markers, endings and releases.
+func (l *Ledger) evictOldMarkersEndingsAndReleases() {
+	l.foldOldestIntoTotals(l.Used.Ranges, len(l.deliveryEnds))
+	average := l.Used.Marks / len(l.partitions)
+	l.Used.Marks = 0
+	for _, p := range l.partitions {
 		if p.markers.Len() >= average/2 {
 			p.marksEvictedBelow = max(p.marksEvictedBelow, p.markers.DropLowerHalf())
 		}
@@ -152,32 +154,32 @@ func (ledger *Ledger) evictOldMarks() {
 		if p.released.Len() >= average/2 {
 			p.released.DropLowerHalf()
 		}
-		ledger.Used.Marks += p.countMarks()
+		l.Used.Marks += p.countMarkersEndingsAndReleases()
 	}
 }
 
-func (ledger *Ledger) mergeBurstsToSaveMemory() {
-	average := ledger.Used.Bursts / len(ledger.partitions)
-	ledger.Used.Bursts = 0
-	for _, p := range ledger.partitions {
+func (l *Ledger) mergeBurstsToSaveMemory() {
+	average := l.Used.Bursts / len(l.partitions)
+	l.Used.Bursts = 0
+	for _, p := range l.partitions {
 		if len(p.bursts) >= average {
 			p.mergeBurstsAcrossShortPauses()
 		}
-		ledger.Used.Bursts += len(p.bursts)
+		l.Used.Bursts += len(p.bursts)
 	}
 }
 
-func (ledger *Ledger) evictOldSequenceNumbers() {
-	ledger.Used.SequenceRuns = 0
-	for _, s := range ledger.Streams {
+func (l *Ledger) evictOldSequenceNumbers() {
+	l.Used.SequenceRuns = 0
+	for _, s := range l.Streams {
 		s.readSequences.DropLowerHalf()
-		ledger.Used.SequenceRuns += s.readSequences.Len()
+		l.Used.SequenceRuns += s.readSequences.Len()
 	}
 }
 
 // widenIntervalsOfLargestSeries doubles intervals until a quarter of the room is free. all has the series by the width
 // that they share. Those with the most cells go first, so a large group takes no precision from a small one.
-func (ledger *Ledger) widenIntervalsOfLargestSeries(all map[*micros.Duration][]*Series, used, limit *int) {
+func (l *Ledger) widenIntervalsOfLargestSeries(all map[*micros.Duration][]*Series, used, limit *int) {
 	const widest = 1 << 50 // 35 years
 	for share := *limit; *used > *limit*3/4; share = share * 3 / 4 {
 		if share == 0 { // wider intervals do not help against many series, and a window needs several
@@ -186,7 +188,7 @@ func (ledger *Ledger) widenIntervalsOfLargestSeries(all map[*micros.Duration][]*
 		}
 
 		for width, sharing := range all {
-			for countCells(sharing) > max(share, 2*len(sharing)) && *width < cmp.Or(ledger.periodWidth(), widest) {
+			for countCells(sharing) > max(share, 2*len(sharing)) && *width < cmp.Or(l.periodWidth(), widest) {
 				*width *= 2
 				*used -= countCells(sharing)
 				for _, s := range sharing {
@@ -236,13 +238,13 @@ const lateAckGrace = 20 * micros.Second
 // foldOldestIntoTotals replaces the oldest deliveries that have ended, and the oldest outcomes, with the totals of
 // their classifications. Only their ranges are lost by that. Deliveries that are undecided go only if the others do not
 // make enough room.
-func (ledger *Ledger) foldOldestIntoTotals(rangeCount, outcomeCount int) {
-	v := &View{ledgerState: &ledger.ledgerState, End: ledger.end, From: ledger.Since}
-	v.Now = TimeOf(ledger.end)
+func (l *Ledger) foldOldestIntoTotals(rangeCount, outcomeCount int) {
+	v := &View{ledgerState: &l.ledgerState, End: l.end, From: l.Since}
+	v.Now = TimeOf(l.end)
 	var decided, undecided []*Batch
-	for _, m := range ledger.members {
+	for _, m := range l.members {
 		for _, b := range m.batches {
-			if b.lastActivityTime().Add(lateAckGrace) < m.Origin.Last && b.countUndecidedRecords() == 0 {
+			if b.lastActivityTime().Add(lateAckGrace) < m.Origin.Last && b.countRecordsThatMayBeRedelivered() == 0 {
 				decided = append(decided, b)
 			} else {
 				undecided = append(undecided, b)
@@ -251,43 +253,44 @@ func (ledger *Ledger) foldOldestIntoTotals(rangeCount, outcomeCount int) {
 	}
 
 	chosen := selectOldestBatches(decided, rangeCount)
-	left := ledger.Used.Ranges - countRanges(chosen)
-	if excess := left - ledger.Limits.Ranges*3/4; excess > 0 {
+	left := l.Used.Ranges - countRanges(chosen)
+	if excess := left - l.Limits.Ranges*3/4; excess > 0 {
 		chosen = append(chosen, selectOldestBatches(undecided, excess)...)
 	}
 
-	ledger.fixEndingsReadOutOfOrder()
-	classifications := v.classifyDeliveries(chosen, ledger.deliveryEnds[:outcomeCount])
-	ledger.addClassificationsToTotals(ledger.totals, v.markReplayed(classifications))
+	l.fixEndingsReadOutOfOrder()
+	classifications := v.classifyDeliveries(chosen, l.deliveryEnds[:outcomeCount])
+	l.addOutcomesToTotals(l.totals, v.markReplayed(classifications))
 
 	for _, item := range classifications {
 		if item.kind == OutcomeArchived && item.cause != CauseEndNotLogged {
-			ledger.markDiscarded(item.partition, item.first, item.last, item.at)
+			l.markDiscarded(item.partition, item.first, item.last, item.at)
 		}
 		for r := range item.partition.History.Within(item.first, item.last) {
 			if item.kind == OutcomeRepeated {
 				r.Value.totalled = true
-				ledger.setHistory(item.partition, r)
+				l.setHistory(item.partition, r)
 			}
 		}
 	}
 
-	ledger.deliveryEnds = slices.Delete(ledger.deliveryEnds, 0, outcomeCount)
+	l.deliveryEnds = slices.Delete(l.deliveryEnds, 0, outcomeCount)
 	for _, b := range chosen {
-		if n := b.countUndecidedRecords(); n > 0 {
-			ledger.Dropped.add(ledger.end, &ledger.Dropped.Undecided, n)
+		if n := b.countRecordsThatMayBeRedelivered(); n > 0 {
+			l.Dropped.add(l.end, &l.Dropped.Undecided, n)
 		}
-		ledger.Used.Ranges -= len(b.ranges)
+		l.Used.Ranges -= len(b.ranges)
 		b.ranges = nil
 	}
 
-	for _, m := range ledger.members {
+	for _, m := range l.members {
 		m.batches = slices.DeleteFunc(m.batches, func(b *Batch) bool { return b.ranges == nil })
 	}
 }
 
-// countUndecidedRecords returns the records of a batch of which a later event can still say that they came again.
-func (b *Batch) countUndecidedRecords() (records int64) {
+// countRecordsThatMayBeRedelivered returns the records of a batch of which a later event can still say that they came
+// again.
+func (b *Batch) countRecordsThatMayBeRedelivered() (records int64) {
 	for i := range b.ranges {
 		delivery := &b.ranges[i]
 		status := delivery.lease.Status()
@@ -342,23 +345,23 @@ func countRanges(batches []*Batch) (n int) {
 }
 
 // evictBefore drops what has left the window.
-func (ledger *Ledger) evictBefore(from micros.Time) {
-	oldPeriod := func(p *periodTotals) bool { return p.start.Add(ledger.periodWidth()) <= from }
-	ledger.deliveryEnds = slices.DeleteFunc(ledger.deliveryEnds, func(o deliveryEnd) bool { return o.at < from })
-	ledger.Gaps = slices.DeleteFunc(ledger.Gaps, func(gap coverage.Gap) bool { return micros.FromTime(gap.To) < from })
-	maps.DeleteFunc(ledger.totals, func(key totalKey, _ *Total) bool {
-		return key.period.Add(ledger.periodWidth()) <= from
+func (l *Ledger) evictBefore(from micros.Time) {
+	oldPeriod := func(p *periodTotals) bool { return p.start.Add(l.periodWidth()) <= from }
+	l.deliveryEnds = slices.DeleteFunc(l.deliveryEnds, func(o deliveryEnd) bool { return o.at < from })
+	l.Gaps = slices.DeleteFunc(l.Gaps, func(gap coverage.Gap) bool { return micros.FromTime(gap.To) < from })
+	maps.DeleteFunc(l.totals, func(key totalKey, _ *Total) bool {
+		return key.period.Add(l.periodWidth()) <= from
 	})
-	ledger.limitReports.EvictBefore(from, func(id string) bool {
-		return ledger.Streams[id] == nil || ledger.Streams[id].Stopped || ledger.Streams[id].Killed
+	l.limitReports.EvictBefore(from, func(id string) bool {
+		return l.Streams[id] == nil || l.Streams[id].Stopped || l.Streams[id].Killed
 	})
-	ledger.unmatchedAcks.evictBefore(from)
-	maps.DeleteFunc(ledger.unanswered, func(_ string, all coverage.Unanswered) bool {
+	l.unmatchedAcks.evictBefore(from)
+	maps.DeleteFunc(l.unanswered, func(_ string, all coverage.Unanswered) bool {
 		return micros.FromTime(all[len(all)-1].To) < from
 	})
 
-	if ledger.Dropped.lastAt < from {
-		ledger.Dropped = droppedCounts{}
+	if l.Dropped.lastAt < from {
+		l.Dropped = droppedCounts{}
 	}
 
 	clients := map[*Client]bool{}
@@ -367,11 +370,11 @@ func (ledger *Ledger) evictBefore(from micros.Time) {
 
 	partitions := map[*Partition]bool{}
 	proxies := map[string]bool{}
-	for key, m := range ledger.members {
-		ledger.evictMemberDataBefore(m, from)
+	for key, m := range l.members {
+		l.evictMemberDataBefore(m, from)
 		if m.LastSeen < from && len(m.batches) == 0 && len(m.Series) == 0 {
-			delete(ledger.members, key)
-			ledger.unmatchedAcks.removeReceiver(m)
+			delete(l.members, key)
+			l.unmatchedAcks.removeReceiver(m)
 			continue
 		}
 
@@ -390,34 +393,34 @@ func (ledger *Ledger) evictBefore(from micros.Time) {
 		}
 	}
 
-	maps.DeleteFunc(ledger.clients, func(_ ClientKey, c *Client) bool {
+	maps.DeleteFunc(l.clients, func(_ ClientKey, c *Client) bool {
 		c.Periods = slices.DeleteFunc(c.Periods, oldPeriod)
 		return !clients[c]
 	})
 
-	withLetters := ledger.retainRunsWithDeadLetters(from)
-	for id, s := range ledger.Streams {
+	withLetters := l.retainRunsWithDeadLetters(from)
+	for id, s := range l.Streams {
 		s.served.evictBefore(from)
 		s.waited.evictBefore(from.Add(-2 * micros.Minute)) // a member waits for up to a minute beyond its last event
 		if s.Last < from && !streams[s] && !withLetters[s] {
-			ledger.Used.SequenceRuns -= s.readSequences.Len()
-			delete(ledger.Streams, id)
+			l.Used.SequenceRuns -= s.readSequences.Len()
+			delete(l.Streams, id)
 		}
 	}
 
-	for key, p := range ledger.partitions {
-		if p.lastEventAt.Add(ledger.periodWidth()) >= from || partitions[p] {
+	for key, p := range l.partitions {
+		if p.lastEventAt.Add(l.periodWidth()) >= from || partitions[p] {
 			topics[p.Topic] = true
-			ledger.evictBurstsBefore(p, from.Add(-micros.FromDuration(ledger.Options.Window)))
+			l.evictBurstsBefore(p, from.Add(-micros.FromDuration(l.Options.Window)))
 			continue
 		}
-		ledger.Used.Runs -= p.History.Len()
-		ledger.Used.Marks -= p.countMarks()
-		ledger.Used.Bursts -= len(p.bursts)
-		delete(ledger.partitions, key)
+		l.Used.Runs -= p.History.Len()
+		l.Used.Marks -= p.countMarkersEndingsAndReleases()
+		l.Used.Bursts -= len(p.bursts)
+		delete(l.partitions, key)
 	}
 
-	maps.DeleteFunc(ledger.GroupsByName, func(_ string, g *group) bool {
+	maps.DeleteFunc(l.GroupsByName, func(_ string, g *group) bool {
 		maps.DeleteFunc(g.Topics, func(_ string, t *Topic) bool {
 			t.Periods = slices.DeleteFunc(t.Periods, oldPeriod)
 			t.Late = slices.DeleteFunc(t.Late, func(b *LateBatch) bool { return b.Acquired.Add(b.Hold) < from })
@@ -425,17 +428,17 @@ func (ledger *Ledger) evictBefore(from micros.Time) {
 				return max(s.spooledAt, s.producedAt) < from && !proxies[proxy]
 			})
 
-			ledger.Used.TotalCells -= t.Total.evictCellsBefore(from, t.TotalWidth)
+			l.Used.TotalCells -= t.Total.evictCellsBefore(from, t.TotalWidth)
 			if !topics[t] {
-				ledger.Used.TotalCells -= len(t.Total.Cells)
+				l.Used.TotalCells -= len(t.Total.Cells)
 			}
 
 			// A burst, or a backlog that was longer than the window, must not leave the intervals wide for ever. Old
 			// cells stay as they are, because a wide interval begins where a narrow one does.
-			if ledger.Used.Cells < ledger.Limits.Cells/4 {
+			if l.Used.Cells < l.Limits.Cells/4 {
 				t.Width = max(t.Width/2, micros.Second)
 			}
-			if ledger.Used.TotalCells < ledger.Limits.TotalCells/4 {
+			if l.Used.TotalCells < l.Limits.TotalCells/4 {
 				t.TotalWidth = max(t.TotalWidth/2, micros.Second)
 			}
 			return !topics[t]
@@ -443,35 +446,35 @@ func (ledger *Ledger) evictBefore(from micros.Time) {
 		return len(g.Topics) == 0
 	})
 
-	maps.DeleteFunc(ledger.Activities, func(group string, groupActivity *groupTimeline) bool {
+	maps.DeleteFunc(l.Activities, func(group string, groupActivity *groupTimeline) bool {
 		isOld := func(_ string, at micros.Time) bool { return at < from }
 		maps.DeleteFunc(groupActivity.proxies, isOld)
 		maps.DeleteFunc(groupActivity.fetched, isOld)
-		return groupActivity.EvictBefore(from) && ledger.GroupsByName[group] == nil
+		return groupActivity.EvictBefore(from) && l.GroupsByName[group] == nil
 	})
 
 	oldRefusals := func(_ refusalKey, r *Refusals) bool { return r.To < from }
-	maps.DeleteFunc(ledger.refusals, oldRefusals)
-	maps.DeleteFunc(ledger.unconfirmedRefusals, oldRefusals)
+	maps.DeleteFunc(l.refusals, oldRefusals)
+	maps.DeleteFunc(l.unconfirmedRefusals, oldRefusals)
 }
 
 // evictBurstsBefore keeps the burst before a time, because it tells when a pause began, and what was usual.
-func (ledger *Ledger) evictBurstsBefore(p *Partition, from micros.Time) {
+func (l *Ledger) evictBurstsBefore(p *Partition, from micros.Time) {
 	old := max(p.countBurstsStartedBy(from)-1, 0)
 	p.bursts = slices.Delete(p.bursts, 0, old)
-	ledger.Used.Bursts -= old
+	l.Used.Bursts -= old
 }
 
-func (ledger *Ledger) evictMemberDataBefore(m *Member, from micros.Time) {
+func (l *Ledger) evictMemberDataBefore(m *Member, from micros.Time) {
 	m.batches = slices.DeleteFunc(m.batches, func(b *Batch) bool {
 		if b.lastActivityTime() >= from {
 			return false
 		}
-		ledger.Used.Ranges -= len(b.ranges)
+		l.Used.Ranges -= len(b.ranges)
 		return true
 	})
 	m.Series = slices.DeleteFunc(m.Series, func(s *Series) bool {
-		ledger.Used.Cells -= s.evictCellsBefore(from, s.Topic.Width)
+		l.Used.Cells -= s.evictCellsBefore(from, s.Topic.Width)
 		return len(s.Cells) == 0
 	})
 }

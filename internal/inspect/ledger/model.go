@@ -170,17 +170,17 @@ func compareMembers(a, b *Member) int {
 const Others = "(others)"
 
 // getOrAddPartition returns the partition of an event, or nil if there are too many.
-func (ledger *Ledger) getOrAddPartition(e *story.Event) *Partition {
-	p := ledger.partitions[partitionKeyOf(&e.Target)]
+func (l *Ledger) getOrAddPartition(e *story.Event) *Partition {
+	p := l.partitions[partitionKeyOf(&e.Target)]
 	if p == nil {
-		if len(ledger.partitions) >= ledger.Limits.partitions {
-			ledger.Dropped.add(eventTime(e), &ledger.Dropped.Events, 1)
+		if len(l.partitions) >= l.Limits.partitions {
+			l.Dropped.add(eventTime(e), &l.Dropped.Events, 1)
 			return nil
 		}
-		t := ledger.getOrAddTopic(&e.Target)
-		ledger.lastPartitionSerial++
-		p = &Partition{Topic: t, Index: e.Target.Partition, serial: ledger.lastPartitionSerial, Highest: -1}
-		ledger.partitions[partitionKey{group: t.Group.Name, topicID: t.ID, index: p.Index}] = p
+		t := l.getOrAddTopic(&e.Target)
+		l.lastPartitionSerial++
+		p = &Partition{Topic: t, Index: e.Target.Partition, serial: l.lastPartitionSerial, Highest: -1}
+		l.partitions[partitionKey{group: t.Group.Name, topicID: t.ID, index: p.Index}] = p
 	}
 
 	p.updateLeader(brokerIDOf(e))
@@ -193,12 +193,12 @@ func (ledger *Ledger) getOrAddPartition(e *story.Event) *Partition {
 	return p
 }
 
-func (ledger *Ledger) getOrAddTopic(target *event.Target) *Topic {
-	g := ledger.GroupsByName[target.Group]
+func (l *Ledger) getOrAddTopic(target *event.Target) *Topic {
+	g := l.GroupsByName[target.Group]
 	if g == nil {
 		g = &group{Name: strings.Clone(target.Group), Topics: map[string]*Topic{}}
-		g.activity = ledger.getOrAddGroupTimeline(g.Name)
-		ledger.GroupsByName[g.Name] = g
+		g.activity = l.getOrAddGroupTimeline(g.Name)
+		l.GroupsByName[g.Name] = g
 	}
 
 	t := g.Topics[target.TopicID]
@@ -225,11 +225,11 @@ func memberKeyOf(e *story.Event) memberKey {
 }
 
 // findMember returns a member that is known, or nil. One whose connections have different client ids keeps the first.
-func (ledger *Ledger) findMember(key memberKey) *Member {
-	if m := ledger.members[key]; m != nil || key.ID == "" {
+func (l *Ledger) findMember(key memberKey) *Member {
+	if m := l.members[key]; m != nil || key.ID == "" {
 		return m
 	}
-	for _, m := range ledger.unmatchedAcks.receivers[memberName{group: key.Group, id: key.ID}] {
+	for _, m := range l.unmatchedAcks.receivers[memberName{group: key.Group, id: key.ID}] {
 		if m.stream == key.stream && m.Principal == key.Principal {
 			return m
 		}
@@ -239,26 +239,26 @@ func (ledger *Ledger) findMember(key memberKey) *Member {
 
 // getOrAddMember returns the member of an event, or nil if there are far too many. Beyond the limit, the new members of
 // a client share one entry, and beyond one and a half times the limit, the new members of a proxy do.
-func (ledger *Ledger) getOrAddMember(e *story.Event) *Member {
+func (l *Ledger) getOrAddMember(e *story.Event) *Member {
 	key := memberKeyOf(e)
-	m := ledger.findMember(key)
-	if m == nil && len(ledger.members) >= ledger.Limits.Members {
+	m := l.findMember(key)
+	if m == nil && len(l.members) >= l.Limits.Members {
 		key.ID = Others
-		m = ledger.members[key]
+		m = l.members[key]
 	}
-	if m == nil && len(ledger.members) >= ledger.Limits.Members*3/2 {
+	if m == nil && len(l.members) >= l.Limits.Members*3/2 {
 		key.clientID = Others
-		m = ledger.members[key]
+		m = l.members[key]
 	}
 
 	at := eventTime(e)
 	if m == nil {
-		origin := ledger.getOrAddStream(key.stream)
-		if origin == nil || len(ledger.members) >= ledger.Limits.Members*2 {
-			ledger.Dropped.add(at, &ledger.Dropped.Events, 1)
+		origin := l.getOrAddStream(key.stream)
+		if origin == nil || len(l.members) >= l.Limits.Members*2 {
+			l.Dropped.add(at, &l.Dropped.Events, 1)
 			return nil
 		}
-		m = ledger.addMember(key, origin, e.Actor.Address)
+		m = l.addMember(key, origin, e.Actor.Address)
 		m.NoAddress = e.Actor.AddressSource == "omitted"
 		m.FirstSeen = at
 		m.Software = strings.Clone(e.Actor.Claimed.Software)
@@ -270,7 +270,7 @@ func (ledger *Ledger) getOrAddMember(e *story.Event) *Member {
 	return m
 }
 
-func (ledger *Ledger) addMember(key memberKey, origin *Stream, address string) *Member {
+func (l *Ledger) addMember(key memberKey, origin *Stream, address string) *Member {
 	key = memberKey{
 		Group:     strings.Clone(key.Group),
 		stream:    origin.ID,
@@ -280,40 +280,40 @@ func (ledger *Ledger) addMember(key memberKey, origin *Stream, address string) *
 	}
 
 	of := ClientKey{Group: key.Group, Proxy: coverage.ProxyOf(key.stream), ID: key.clientID}
-	if ledger.clients[of] == nil {
-		ledger.clients[of] = &Client{ClientKey: of}
+	if l.clients[of] == nil {
+		l.clients[of] = &Client{ClientKey: of}
 	}
 
-	m := &Member{memberKey: key, Client: ledger.clients[of], Origin: origin}
+	m := &Member{memberKey: key, Client: l.clients[of], Origin: origin}
 	if key.ID != Others {
 		m.Host = strings.Clone(hostOf(address))
 	}
 
-	m.Subject = podSubject(of.Proxy, of.ID, m.Host)
-	m.ClosedAt = ledger.earlyCloses[maphash.Comparable(hashSeed, key)]
-	ledger.members[key] = m
-	ledger.unmatchedAcks.addReceiver(m)
+	m.Subject = podTimelineSubject(of.Proxy, of.ID, m.Host)
+	m.ClosedAt = l.earlyCloses[maphash.Comparable(hashSeed, key)]
+	l.members[key] = m
+	l.unmatchedAcks.addReceiver(m)
 	return m
 }
 
 // recordSessionClose records that a member has closed its session, if the broker has confirmed that.
-func (ledger *Ledger) recordSessionClose(e *story.Event) {
+func (l *Ledger) recordSessionClose(e *story.Event) {
 	if !e.Request.ClosesSession || e.Verdict.State != event.VerdictAccepted {
 		return
 	}
 
 	key := memberKeyOf(e)
 	at := eventTime(e)
-	if m := ledger.findMember(key); m != nil {
+	if m := l.findMember(key); m != nil {
 		m.ClosedAt = max(m.ClosedAt, at)
 		return
 	}
-	if len(ledger.earlyCloses) >= ledger.Limits.Members { // most are of members that never got a record
-		clear(ledger.earlyCloses)
+	if len(l.earlyCloses) >= l.Limits.Members { // most are of members that never got a record
+		clear(l.earlyCloses)
 	}
 
 	hash := maphash.Comparable(hashSeed, key)
-	ledger.earlyCloses[hash] = max(ledger.earlyCloses[hash], at)
+	l.earlyCloses[hash] = max(l.earlyCloses[hash], at)
 }
 
 func hostOf(address string) string {

@@ -20,12 +20,12 @@ import (
 // maxOverlappedBatches is how many of a member's batches are searched for expired deliveries of the same records.
 const maxOverlappedBatches = 16
 
-// markEarlierExpiredDeliveries records the time of an acknowledgement in the member's earlier deliveries of the records
-// that expired.
-func (ledger *Ledger) markEarlierExpiredDeliveries(b *Batch, delivery *deliveryRange, at micros.Time) {
+// setAckTimeOnEarlierExpiredDeliveries records the time of an acknowledgement in the member's earlier deliveries of the
+// records that expired.
+func (l *Ledger) setAckTimeOnEarlierExpiredDeliveries(b *Batch, delivery *deliveryRange, at micros.Time) {
 	end, _ := b.Member.findBatch(b.Acquired)
 	for _, earlier := range b.Member.batches[max(0, end-maxOverlappedBatches):end] {
-		ledger.forEachExpiredRange(earlier, delivery.partition, delivery.first, delivery.last,
+		l.forEachExpiredRange(earlier, delivery.partition, delivery.first, delivery.last,
 			func(expired *deliveryRange) {
 				expired.successorAckedAt = Earliest(expired.successorAckedAt, at)
 			})
@@ -34,7 +34,7 @@ func (ledger *Ledger) markEarlierExpiredDeliveries(b *Batch, delivery *deliveryR
 
 // applySecondAckToExpiredDelivery applies an acknowledgement of records that the member no longer holds. It proves that
 // one more of its deliveries was worked on, the oldest first.
-func (ledger *Ledger) applySecondAckToExpiredDelivery(m *Member, p *Partition, first, last int64) {
+func (l *Ledger) applySecondAckToExpiredDelivery(m *Member, p *Partition, first, last int64) {
 	var proven ranges.Set
 	for _, b := range m.batches[max(0, len(m.batches)-maxOverlappedBatches):] {
 		for open := range proven.Within(first, last) {
@@ -42,13 +42,13 @@ func (ledger *Ledger) applySecondAckToExpiredDelivery(m *Member, p *Partition, f
 				continue
 			}
 
-			ledger.forEachExpiredRange(b, p, open.First, open.Last, func(delivery *deliveryRange) {
+			l.forEachExpiredRange(b, p, open.First, open.Last, func(delivery *deliveryRange) {
 				if delivery.successorAckedAt == 0 {
 					return
 				}
 				proven.Set(delivery.first, delivery.last, true)
 				status := delivery.lease.Status()
-				ledger.countHoldTimeAtAck(b, delivery, &status, delivery.successorAckedAt, true)
+				l.countHoldTimeAtAck(b, delivery, &status, delivery.successorAckedAt, true)
 				delivery.flags |= flagAcked
 				delivery.cause = CauseLateAck
 			})
@@ -57,13 +57,13 @@ func (ledger *Ledger) applySecondAckToExpiredDelivery(m *Member, p *Partition, f
 }
 
 // forEachExpiredRange calls do for the ranges from first to last whose lock has expired without an acknowledgement.
-func (ledger *Ledger) forEachExpiredRange(b *Batch, p *Partition, first, last int64, do func(*deliveryRange)) {
+func (l *Ledger) forEachExpiredRange(b *Batch, p *Partition, first, last int64, do func(*deliveryRange)) {
 	wanted := func(delivery deliveryRange) bool {
 		overlaps := delivery.partition == p && delivery.first <= last && first <= delivery.last
 		return overlaps && delivery.hasAnyFlag(flagCountedExpiry) && !delivery.hasAnyFlag(flagAcked)
 	}
 	for first <= last && slices.ContainsFunc(b.ranges, wanted) {
-		delivery, end := ledger.splitOutRange(b, p, first, last)
+		delivery, end := l.splitOutRange(b, p, first, last)
 		if delivery != nil && wanted(*delivery) {
 			do(delivery)
 		}

@@ -49,8 +49,8 @@ func (p *Partition) countBurstsStartedBy(at micros.Time) int {
 	return sort.Search(len(p.bursts), func(i int) bool { return p.bursts[i].from > at })
 }
 
-// addToBursts adds a delivery. They may come in any order.
-func (ledger *Ledger) addToBursts(b *Batch, delivery *deliveryRange) {
+// addToDeliveryBursts adds a delivery. They may come in any order.
+func (l *Ledger) addToDeliveryBursts(b *Batch, delivery *deliveryRange) {
 	p := delivery.partition
 	in := session{Member: b.Member, Broker: p.leader}
 	one := deliveryBurst{
@@ -69,13 +69,13 @@ func (ledger *Ledger) addToBursts(b *Batch, delivery *deliveryRange) {
 	} else {
 		i++
 		p.bursts = slices.Insert(p.bursts, i, one)
-		ledger.Used.Bursts++
+		l.Used.Bursts++
 	}
 
 	if i+1 < len(p.bursts) && p.bursts[i+1].from.Sub(p.bursts[i].to) < minPause {
 		p.bursts[i].merge(&p.bursts[i+1])
 		p.bursts = slices.Delete(p.bursts, i+1, i+2)
-		ledger.Used.Bursts--
+		l.Used.Bursts--
 	}
 }
 
@@ -111,20 +111,20 @@ func sessionHash(group, member string, broker int32) uint64 {
 	return maphash.Comparable(hashSeed, [2]string{group, member}) + uint64(broker)
 }
 
-func (ledger *Ledger) recordFetchActivity(hash uint64, from, to micros.Time) {
+func (l *Ledger) recordFetchActivity(sessionKeyHash uint64, from, to micros.Time) {
 	const margin, maxRuns = int64(minPause / 2 / micros.Second), 100_000
-	f := &ledger.fetches
+	f := &l.fetches
 	if f.runs > maxRuns {
-		*f = fetchActivity{evictedAt: ledger.end}
+		*f = fetchActivity{evictedAt: l.end}
 	}
 	if f.secondsBySession == nil {
 		f.secondsBySession = map[uint64]*ranges.Set{}
 	}
-	if f.secondsBySession[hash] == nil {
-		f.secondsBySession[hash] = new(ranges.Set)
+	if f.secondsBySession[sessionKeyHash] == nil {
+		f.secondsBySession[sessionKeyHash] = new(ranges.Set)
 	}
 
-	f.runs += f.secondsBySession[hash].Set(max(from.Intervals(micros.Second)-margin, 0),
+	f.runs += f.secondsBySession[sessionKeyHash].Set(max(from.Intervals(micros.Second)-margin, 0),
 		max(to.Intervals(micros.Second)+margin, 0), true)
 }
 
@@ -205,7 +205,7 @@ func (v *View) PausesOf(t *Topic) (all []Pause) {
 			complete := tracksAllFetches && t.hasAcquireEvents && p.Member.Origin.logsFetches
 			due := !p.Ongoing || p.Length() >= 3*micros.Minute // the event about its middle comes up to a minute late
 			p.KnowsFetches = complete && due && !v.hasLogGapDuring(p.Member, p.Span)
-			p.Waited = p.Ongoing && v.settledAfterWaiting(account, p.To)
+			p.Waited = p.Ongoing && v.hasSettledOldRecordsAfterLogEnd(account, p.To)
 			all = append(all, p)
 		}
 	}
@@ -213,10 +213,10 @@ func (v *View) PausesOf(t *Topic) (all []Pause) {
 	return all
 }
 
-// settledAfterWaiting reports whether the group has settled records beyond the log that had waited long at its end. The
-// lag no longer shows them, and the log does not show them yet.
-func (v *View) settledAfterWaiting(account *Account, end micros.Time) bool {
-	recent := slices.IndexFunc(account.Holes, func(h hole) bool {
+// hasSettledOldRecordsAfterLogEnd reports whether the group has settled records beyond the log that had waited long at
+// its end. The lag no longer shows them, and the log does not show them yet.
+func (v *View) hasSettledOldRecordsAfterLogEnd(account *Account, logEnd micros.Time) bool {
+	recent := slices.IndexFunc(account.Holes, func(h unloggedRange) bool {
 		return h.First == account.DeliveredEnd() && (h.Kind == holeRecent || h.Kind == HoleLate)
 	})
 	if recent < 0 { // other holes have their own classification
@@ -226,7 +226,7 @@ func (v *View) settledAfterWaiting(account *Account, end micros.Time) bool {
 	settled := account.Holes[recent]
 	log := account.firstSnapshot.Log // the first snapshot is the closest to the end of the log
 	for age, younger := range log.Arrived {
-		if v.QueriedAt.Add(-micros.FromDuration(sharelag.Ages[age])) <= end.Add(-minPause) {
+		if v.QueriedAt.Add(-micros.FromDuration(sharelag.Ages[age])) <= logEnd.Add(-minPause) {
 			lastOld := min(log.End-younger-1, settled.Last)
 			return lastOld > settled.First // a single one may be a marker
 		}
@@ -236,12 +236,12 @@ func (v *View) settledAfterWaiting(account *Account, end micros.Time) bool {
 
 // longestPauseWithoutLimit returns the longest part of a pause that no limit explains. If a limited member was replaced
 // meanwhile, a rule that selects members has then met only the next one.
-func (v *View) longestPauseWithoutLimit(p *Pause, next *Member) Span {
+func (v *View) longestPauseWithoutLimit(p *Pause, nextReceiver *Member) Span {
 	unlimited := v.LongestUnlimited(p.Member, p.Span)
 	if unlimited == p.Span {
 		return unlimited
 	}
-	return v.LongestUnlimited(next, unlimited)
+	return v.LongestUnlimited(nextReceiver, unlimited)
 }
 
 // hasLogGapDuring reports whether the log of a member's proxy has a gap in a span.

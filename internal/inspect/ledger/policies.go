@@ -32,12 +32,12 @@ type PolicyCount struct {
 // maxActions limits the kinds that a topic counts by rule in a period.
 const maxActions = 256
 
-func (ledger *Ledger) countPolicyAction(t *Topic, at micros.Time, key PolicyAction, records int64) {
-	if at < ledger.Since {
+func (l *Ledger) countPolicyAction(t *Topic, at micros.Time, key PolicyAction, records int64) {
+	if at < l.Since {
 		return
 	}
 
-	p := ledger.getOrAddPeriod(&t.Periods, at)
+	p := l.getOrAddPeriod(&t.Periods, at)
 	if p.actions[key] == nil && len(p.actions) >= maxActions {
 		key = PolicyAction{Policy: Others, Action: Others, DryRun: key.DryRun}
 	}
@@ -61,15 +61,15 @@ func (ledger *Ledger) countPolicyAction(t *Topic, at micros.Time, key PolicyActi
 }
 
 // countAckTypeChange counts a range whose acknowledgement the broker has applied.
-func (ledger *Ledger) countAckTypeChange(e *story.Event, delivery *deliveryRange) {
+func (l *Ledger) countAckTypeChange(e *story.Event, delivery *deliveryRange) {
 	if change := e.ChangeAt(delivery.first); change != nil {
 		key := PolicyAction{Policy: change.Name, Rule: story.RuleOf(change), Action: change.Action}
 		key.From, key.To = e.Ack.Types(delivery.first)
-		ledger.countPolicyAction(delivery.partition.Topic, eventTime(e), key, delivery.size())
+		l.countPolicyAction(delivery.partition.Topic, eventTime(e), key, delivery.size())
 	}
 }
 
-func (ledger *Ledger) countDryRuns(e *story.Event, t *Topic) {
+func (l *Ledger) countDryRuns(e *story.Event, t *Topic) {
 	for i := range e.Policy {
 		run := &e.Policy[i]
 		if run.Action != "dry_run" || len(run.Ranges) == 0 {
@@ -80,7 +80,7 @@ func (ledger *Ledger) countDryRuns(e *story.Event, t *Topic) {
 			key.From = run.Ranges[0].From
 			key.To = run.Ranges[0].To
 		}
-		ledger.countPolicyAction(t, eventTime(e), key, min(int64(run.Records), maxRangeSize))
+		l.countPolicyAction(t, eventTime(e), key, min(int64(run.Records), maxRangeSize))
 	}
 }
 
@@ -118,9 +118,9 @@ type settledRenew struct {
 	At        micros.Time
 }
 
-func (ledger *Ledger) recordRenewOfSettledRecord(e *story.Event) {
-	m := ledger.findMember(memberKeyOf(e))
-	p := ledger.partitions[partitionKeyOf(&e.Target)]
+func (l *Ledger) recordRenewOfSettledRecord(e *story.Event) {
+	m := l.findMember(memberKeyOf(e))
+	p := l.partitions[partitionKeyOf(&e.Target)]
 	if m == nil || p == nil {
 		return
 	}
@@ -143,12 +143,12 @@ type Injection struct {
 
 // recordPolicyActions counts what policies did to a request. m and t are nil unless it is from a member, and
 // acknowledges records.
-func (ledger *Ledger) recordPolicyActions(e *story.Event, m *Member, t *Topic) {
+func (l *Ledger) recordPolicyActions(e *story.Event, m *Member, t *Topic) {
 	at := eventTime(e)
 	var faultRules []string
 	for i := range e.Policy {
 		action := &e.Policy[i]
-		if at < ledger.Since || action.Action == "dry_run" {
+		if at < l.Since || action.Action == "dry_run" {
 			continue
 		}
 
@@ -160,7 +160,7 @@ func (ledger *Ledger) recordPolicyActions(e *story.Event, m *Member, t *Topic) {
 		records := min(max(int64(e.Ack.Records), 1), maxRangeSize)
 		change := ""
 		if action.Action == "pass" {
-			ledger.countRuleDelays(action, m, t, at, records)
+			l.countRuleDelays(action, m, t, at, records)
 			continue
 		}
 		if len(action.Ranges) > 0 {
@@ -174,14 +174,14 @@ func (ledger *Ledger) recordPolicyActions(e *story.Event, m *Member, t *Topic) {
 
 		words := slices.DeleteFunc([]string{action.Name, story.RuleOf(action), action.Action, change, action.ErrorName,
 			action.Did}, func(word string) bool { return word == "" })
-		ledger.getOrAddGroupTimeline(m.Group).Add(timeline.Key{
+		l.getOrAddGroupTimeline(m.Group).Add(timeline.Key{
 			Measure: timeline.Policy,
 			Detail:  strings.Join(words, " "),
 			Of:      m.Subject,
 		}, at, records)
 
 		if t != nil && (action.Action == "failed" || action.Action == "withhold") {
-			ledger.countPolicyAction(t, at, PolicyAction{
+			l.countPolicyAction(t, at, PolicyAction{
 				Policy: action.Name,
 				Rule:   story.RuleOf(action),
 				Action: action.Action,
@@ -191,21 +191,21 @@ func (ledger *Ledger) recordPolicyActions(e *story.Event, m *Member, t *Topic) {
 
 	slices.Sort(faultRules)
 	for _, rule := range slices.Compact(faultRules) {
-		ledger.Streams[e.Stream.ID].countInjection(rule, m, at)
+		l.Streams[e.Stream.ID].countInjection(rule, m, at)
 	}
 }
 
 // countRuleDelays counts all acknowledgements of an event for each rule that has delayed its request, because they have
 // all waited.
-func (ledger *Ledger) countRuleDelays(action *event.Action, m *Member, t *Topic, at micros.Time, records int64) {
+func (l *Ledger) countRuleDelays(action *event.Action, m *Member, t *Topic, at micros.Time, records int64) {
 	for _, rule := range story.DelayingRules(action) {
-		ledger.getOrAddGroupTimeline(m.Group).Add(timeline.Key{
+		l.getOrAddGroupTimeline(m.Group).Add(timeline.Key{
 			Measure: timeline.Policy,
 			Detail:  action.Name + " " + rule + " delay",
 			Of:      m.Subject,
 		}, at, records)
 		if t != nil {
-			ledger.countPolicyAction(t, at, PolicyAction{Policy: action.Name, Rule: rule, Action: "delay"}, records)
+			l.countPolicyAction(t, at, PolicyAction{Policy: action.Name, Rule: rule, Action: "delay"}, records)
 		}
 	}
 }

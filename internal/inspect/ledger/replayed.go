@@ -54,7 +54,7 @@ func (p *Partition) replayKey() replays.Partition {
 }
 
 // markReplayed changes the classifications of lost records that were replayed to OutcomeReplayed.
-func (v *View) markReplayed(classifications []classification) (marked []classification) {
+func (v *View) markReplayed(classifications []rangeOutcome) (marked []rangeOutcome) {
 	for _, rest := range classifications {
 		if rest.kind != OutcomeLost {
 			marked = append(marked, rest)

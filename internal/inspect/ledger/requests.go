@@ -43,7 +43,7 @@ type Refusals struct {
 }
 
 // applyRequestsEvent applies a share.requests event.
-func (ledger *Ledger) applyRequestsEvent(e *story.Event, s *Stream) {
+func (l *Ledger) applyRequestsEvent(e *story.Event, s *Stream) {
 	r, at := e.Requests, eventTime(e)
 	if r == nil || r.Count <= 0 || r.Count > maxRangeSize {
 		return
@@ -57,18 +57,18 @@ func (ledger *Ledger) applyRequestsEvent(e *story.Event, s *Stream) {
 	fetched := empty || (r.Confirmed && r.API == "ShareFetch")
 	// or else it has stopped in between
 	if fetched && float64(count)*float64(minPause+longest) >= float64(at.Sub(from)) {
-		ledger.recordFetchActivity(sessionHash(e.Target.Group, e.Actor.MemberID, brokerIDOf(e)), from, at)
+		l.recordFetchActivity(sessionHash(e.Target.Group, e.Actor.MemberID, brokerIDOf(e)), from, at)
 	}
 
 	confirmed := empty || r.Confirmed
 	if confirmed {
 		s.recordGroupActivity(&s.waited, e.Target.Group, at)
 	}
-	if at < ledger.Since {
+	if at < l.Since {
 		return
 	}
 
-	from = max(from, ledger.Since)
+	from = max(from, l.Since)
 	key := timeline.Key{Measure: timeline.EmptyFetches}
 	if !empty {
 		errorName := cmp.Or(r.ErrorName, fmt.Sprint("code ", r.ErrorCode))
@@ -82,7 +82,7 @@ func (ledger *Ledger) applyRequestsEvent(e *story.Event, s *Stream) {
 			Code:      r.ErrorCode,
 		}
 
-		ledger.addRefusals(e, confirmed, &Refusals{
+		l.addRefusals(e, confirmed, &Refusals{
 			refusalKey: refused,
 			Span:       Span{From: from, To: at},
 			Count:      count,
@@ -90,23 +90,23 @@ func (ledger *Ledger) applyRequestsEvent(e *story.Event, s *Stream) {
 		})
 	}
 
-	if ledger.Activities[e.Target.Group] == nil && (!confirmed || len(ledger.Activities) >= ledger.Limits.Members) {
+	if l.Activities[e.Target.Group] == nil && (!confirmed || len(l.Activities) >= l.Limits.Members) {
 		return
 	}
 
-	groupActivity := ledger.getOrAddGroupTimeline(e.Target.Group)
+	groupActivity := l.getOrAddGroupTimeline(e.Target.Group)
 	proxy := coverage.ProxyOf(s.ID)
 	if !confirmed {
 		key.Detail += " (unconfirmed)"
-		key.Of = podSubject(proxy, "", "")
+		key.Of = podTimelineSubject(proxy, "", "")
 		groupActivity.Spread(key, from, at, count)
 		return
 	}
 
 	groupActivity.proxies[proxy] = max(groupActivity.proxies[proxy], at)
-	key.Of = podSubject(proxy, memberKeyOf(e).clientID, hostOf(e.Actor.Address))
+	key.Of = podTimelineSubject(proxy, memberKeyOf(e).clientID, hostOf(e.Actor.Address))
 	groupActivity.Spread(key, from, at, count)
-	key.Of = brokerSubject(brokerIDOf(e))
+	key.Of = brokerTimelineSubject(brokerIDOf(e))
 	groupActivity.Spread(key, from, at, count)
 
 	if empty {
@@ -120,10 +120,10 @@ func (ledger *Ledger) applyRequestsEvent(e *story.Event, s *Stream) {
 }
 
 // recordRefusedAck adds a member's acknowledgement that was refused, unless that is about its lock or a failing broker.
-func (ledger *Ledger) recordRefusedAck(e *story.Event) {
+func (l *Ledger) recordRefusedAck(e *story.Event) {
 	verdict, at := &e.Verdict, eventTime(e)
 	isRefused := verdict.State == event.VerdictRefused && verdict.ErrorCode != nil
-	if !isRefused || at < ledger.Since {
+	if !isRefused || at < l.Since {
 		return
 	}
 	if *verdict.ErrorCode == invalidRecordState || isBrokerFailure(e) {
@@ -139,7 +139,7 @@ func (ledger *Ledger) recordRefusedAck(e *story.Event) {
 		Code:      *verdict.ErrorCode,
 	}
 
-	ledger.addRefusals(e, true, &Refusals{
+	l.addRefusals(e, true, &Refusals{
 		refusalKey: key,
 		Span:       Span{From: at, To: at},
 		Count:      1,
@@ -147,22 +147,22 @@ func (ledger *Ledger) recordRefusedAck(e *story.Event) {
 	})
 }
 
-func (ledger *Ledger) addRefusals(e *story.Event, confirmed bool, more *Refusals) {
+func (l *Ledger) addRefusals(e *story.Event, fromConfirmedMember bool, more *Refusals) {
 	const maxUnconfirmed, maxClients = 200, 8
-	all := ledger.refusals
-	limit := ledger.Limits.Members
-	if !confirmed {
-		all = ledger.unconfirmedRefusals
+	all := l.refusals
+	limit := l.Limits.Members
+	if !fromConfirmedMember {
+		all = l.unconfirmedRefusals
 		more.Topic = ""
-		if ledger.GroupsByName[more.group] == nil { // invented names leave room for the real ones
+		if l.GroupsByName[more.group] == nil { // invented names leave room for the real ones
 			limit = maxUnconfirmed
 		}
 	}
 
 	r := all[more.refusalKey]
 	if r == nil && len(all) >= limit {
-		if confirmed {
-			ledger.Dropped.add(more.To, &ledger.Dropped.Events, 1)
+		if fromConfirmedMember {
+			l.Dropped.add(more.To, &l.Dropped.Events, 1)
 		}
 		return
 	}

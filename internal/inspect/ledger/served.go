@@ -96,15 +96,15 @@ func (v *View) servedGroupsByProxy() map[string]map[string]bool {
 
 // MayHaveServed reports whether, by the events, a group may have used a proxy in any of its runs, even without a
 // delivery.
-func (ledger *Ledger) MayHaveServed(proxy, group string) bool {
-	for _, s := range ledger.Streams {
+func (l *Ledger) MayHaveServed(proxy, group string) bool {
+	for _, s := range l.Streams {
 		used := s.served.has(group) || s.waited.has(group) || s.hasTooManyGroups
 		if used && coverage.ProxyOf(s.ID) == proxy {
 			return true
 		}
 	}
 
-	for limiting, limited := range ledger.limitReports.ByProxy() {
+	for limiting, limited := range l.limitReports.ByProxy() {
 		if limiting == proxy && limited == group {
 			return true
 		}

@@ -26,15 +26,15 @@ func (groupActivity *groupTimeline) recordFetchTime(proxy string, at micros.Time
 	groupActivity.fetched[proxy] = max(groupActivity.fetched[proxy], at)
 }
 
-func (ledger *Ledger) getOrAddGroupTimeline(group string) *groupTimeline {
-	if ledger.Activities[group] == nil {
-		ledger.Activities[strings.Clone(group)] = &groupTimeline{
-			Recorder: timeline.New(&ledger.timelineBudget, micros.FromDuration(ledger.Options.Window)),
+func (l *Ledger) getOrAddGroupTimeline(group string) *groupTimeline {
+	if l.Activities[group] == nil {
+		l.Activities[strings.Clone(group)] = &groupTimeline{
+			Recorder: timeline.New(&l.timelineBudget, micros.FromDuration(l.Options.Window)),
 			proxies:  map[string]micros.Time{},
 			fetched:  map[string]micros.Time{},
 		}
 	}
-	return ledger.Activities[group]
+	return l.Activities[group]
 }
 
 func (p *Partition) timelineRecorder() *timeline.Recorder { return p.Topic.Group.activity.Recorder }
@@ -45,11 +45,11 @@ func (p *Partition) inFlightTimelineKey() timeline.Key {
 
 func brokerIDOf(e *story.Event) int32 { return *cmp.Or(e.Target.BrokerID, new(int32(-1))) }
 
-func podSubject(proxy, clientID, host string) timeline.Handle {
+func podTimelineSubject(proxy, clientID, host string) timeline.Handle {
 	return unique.Make(timeline.Subject{By: timeline.ByPod, Proxy: proxy, ClientID: clientID, Host: host})
 }
 
-func brokerSubject(id int32) timeline.Handle {
+func brokerTimelineSubject(id int32) timeline.Handle {
 	return unique.Make(timeline.Subject{By: timeline.ByBroker, Broker: id})
 }
 
@@ -67,23 +67,23 @@ func (p *Partition) updateLeader(id int32) {
 		p.leader = id
 		p.subject = p.timelineSubjectAtBroker(-1)
 		p.atBroker = p.timelineSubjectAtBroker(id)
-		p.brokerSubject = brokerSubject(id)
+		p.brokerSubject = brokerTimelineSubject(id)
 	}
 }
 
 // addRangeToTimeline counts the records of a range, for its pod and for its partition.
-func (ledger *Ledger) addRangeToTimeline(
+func (l *Ledger) addRangeToTimeline(
 	measure *timeline.Measure,
 	detail string,
 	m *Member,
 	delivery *deliveryRange,
 	at micros.Time,
 ) {
-	ledger.addToPodAndPartitionRows(timeline.Key{Measure: measure, Detail: detail}, m, delivery.partition, at,
+	l.addToPodAndPartitionRows(timeline.Key{Measure: measure, Detail: detail}, m, delivery.partition, at,
 		delivery.size())
 }
 
-func (ledger *Ledger) addToPodAndPartitionRows(
+func (l *Ledger) addToPodAndPartitionRows(
 	key timeline.Key,
 	m *Member,
 	p *Partition,
@@ -91,30 +91,30 @@ func (ledger *Ledger) addToPodAndPartitionRows(
 	records int64,
 ) {
 	key.Of = m.Subject
-	ledger.addToTimeline(p, key, at, records)
+	l.addToTimeline(p, key, at, records)
 	key.Of = p.atBroker
-	ledger.addToTimeline(p, key, at, records)
+	l.addToTimeline(p, key, at, records)
 }
 
-func (ledger *Ledger) addToTimeline(p *Partition, key timeline.Key, at micros.Time, value int64) {
-	if at >= max(ledger.Since, 1) {
+func (l *Ledger) addToTimeline(p *Partition, key timeline.Key, at micros.Time, value int64) {
+	if at >= max(l.Since, 1) {
 		p.timelineRecorder().Add(key, min(at, p.lastEventAt), value)
 	}
 }
 
-func (ledger *Ledger) addBatchToTimeline(b *Batch, p *Partition) {
+func (l *Ledger) addBatchToTimeline(b *Batch, p *Partition) {
 	m := b.Member
-	ledger.addToTimeline(p, timeline.Key{Measure: timeline.Batches, Of: timeline.Group}, b.Acquired, 1)
+	l.addToTimeline(p, timeline.Key{Measure: timeline.Batches, Of: timeline.Group}, b.Acquired, 1)
 	if m.fetchedAt.Intervals(micros.Second) != b.Acquired.Intervals(micros.Second) || m.fetchedFrom != p.leader {
 		m.fetchedAt = b.Acquired
 		m.fetchedFrom = p.leader
 		p.Topic.Group.activity.recordFetchTime(m.Client.Proxy, b.Acquired)
-		ledger.recordFetchActivity(sessionHash(m.Group, m.ID, p.leader), b.Acquired, b.Acquired)
-		ledger.addToTimeline(p, timeline.Key{Measure: timeline.Lock, Of: timeline.Group}, b.Acquired, int64(b.Lock))
+		l.recordFetchActivity(sessionHash(m.Group, m.ID, p.leader), b.Acquired, b.Acquired)
+		l.addToTimeline(p, timeline.Key{Measure: timeline.Lock, Of: timeline.Group}, b.Acquired, int64(b.Lock))
 	}
 }
 
-func (ledger *Ledger) addHoldTimeToTimeline(b *Batch, delivery *deliveryRange, at micros.Time) {
+func (l *Ledger) addHoldTimeToTimeline(b *Batch, delivery *deliveryRange, at micros.Time) {
 	recorder := delivery.partition.timelineRecorder()
 	hold := max(at.Sub(b.Acquired), 0)
 	recorder.Observe(timeline.Key{Measure: timeline.MedianHold, Of: b.Member.Subject}, at, hold, delivery.size())
@@ -125,10 +125,10 @@ func (ledger *Ledger) addHoldTimeToTimeline(b *Batch, delivery *deliveryRange, a
 }
 
 // addResponseTimeToTimeline has separate rows for responses that have also waited for records, or for a policy.
-func (ledger *Ledger) addResponseTimeToTimeline(e *story.Event, p *Partition) {
+func (l *Ledger) addResponseTimeToTimeline(e *story.Event, p *Partition) {
 	end := cmp.Or(e.Time.Reply, e.Time.LostAt)
 	at := eventTime(e)
-	if end == nil || at < ledger.Since || e.RecoveredFrom != "" {
+	if end == nil || at < l.Since || e.RecoveredFrom != "" {
 		return
 	}
 
@@ -145,7 +145,7 @@ func (ledger *Ledger) addResponseTimeToTimeline(e *story.Event, p *Partition) {
 	p.timelineRecorder().Observe(key, at, took, 1)
 }
 
-func (ledger *Ledger) addAckErrorsToTimeline(e *story.Event, m *Member, p *Partition) {
+func (l *Ledger) addAckErrorsToTimeline(e *story.Event, m *Member, p *Partition) {
 	problem := cmp.Or(e.Verdict.ErrorName, e.Verdict.Reason)
 	if e.Verdict.State == event.VerdictNotSent {
 		problem = "not sent, " + problem
@@ -153,7 +153,7 @@ func (ledger *Ledger) addAckErrorsToTimeline(e *story.Event, m *Member, p *Parti
 
 	for i := range e.Ack.Asked {
 		if r := &e.Ack.Asked[i]; e.Verdict.State != event.VerdictAccepted && isValidRange(r.First, r.Last) {
-			ledger.addToPodAndPartitionRows(timeline.Key{
+			l.addToPodAndPartitionRows(timeline.Key{
 				Measure: timeline.Errors,
 				Detail:  r.Type + ": " + problem,
 			}, m, p, eventTime(e), int64(r.Last-r.First)+1)
@@ -201,10 +201,10 @@ func (s *Stream) keepControlEventForTimeline(e *story.Event) {
 // topicReader is a client that has received records of a topic, in a group that is not selected.
 type topicReader struct{ TopicID, Group, ClientID string }
 
-func (ledger *Ledger) recordReaderInOtherGroup(e *story.Event) {
+func (l *Ledger) recordReaderInOtherGroup(e *story.Event) {
 	r := topicReader{TopicID: e.Target.TopicID, Group: e.Target.Group, ClientID: memberKeyOf(e).clientID}
-	if e.Type == event.TypeAcquire && !ledger.Readers[r] && len(ledger.Readers) < ledger.Limits.Members {
-		ledger.Readers[unique.Make(r).Value()] = true // Make copies the strings
+	if e.Type == event.TypeAcquire && !l.Readers[r] && len(l.Readers) < l.Limits.Members {
+		l.Readers[unique.Make(r).Value()] = true // Make copies the strings
 	}
 }
 
@@ -235,7 +235,11 @@ func (v *View) TimelineOf(topics []*Topic) *timeline.Series {
 		proxy := coverage.ProxyOf(s.ID)
 		for _, c := range s.controls {
 			if c.at >= from && (proxies[proxy] || groupActivity.proxies[proxy] > 0) {
-				table.Add(timeline.Key{Measure: timeline.Proxy, Detail: c.text, Of: podSubject(proxy, "", "")}, c.at, 1)
+				table.Add(timeline.Key{
+					Measure: timeline.Proxy,
+					Detail:  c.text,
+					Of:      podTimelineSubject(proxy, "", ""),
+				}, c.at, 1)
 			}
 		}
 	}

@@ -55,7 +55,7 @@ func AddTotal[K comparable](all map[K]*Total, key K, t *Total) {
 	all[key].Add(t)
 }
 
-func (l *ledgerState) addClassificationsToTotals(totals map[totalKey]*Total, classifications []classification) {
+func (l *ledgerState) addOutcomesToTotals(totals map[totalKey]*Total, classifications []rangeOutcome) {
 	for _, item := range classifications {
 		key := totalKey{Topic: item.partition.Topic, Kind: item.kind, Cause: item.cause, Client: item.member.Client}
 		if width := l.periodWidth(); width > 0 {
@@ -78,13 +78,13 @@ func (l *ledgerState) addClassificationsToTotals(totals map[totalKey]*Total, cla
 }
 
 // allTotals returns the totals of all deliveries, including evicted ones.
-func (v *View) allTotals(classifications []classification) map[totalKey]*Total {
+func (v *View) allTotals(classifications []rangeOutcome) map[totalKey]*Total {
 	all := map[totalKey]*Total{}
 	for key, t := range v.totals {
 		if v.IsSelected(key.Topic) {
 			AddTotal(all, key, t)
 		}
 	}
-	v.addClassificationsToTotals(all, classifications)
+	v.addOutcomesToTotals(all, classifications)
 	return all
 }

@@ -57,7 +57,7 @@ type unmatchedAckIndex struct {
 }
 
 // addUnmatchedAcks takes the ranges of an accepted acknowledgement for which its proxy knew no delivery.
-func (ledger *Ledger) addUnmatchedAcks(e *story.Event) {
+func (l *Ledger) addUnmatchedAcks(e *story.Event) {
 	var rest []unmatchedAck
 	for first, last := range e.AckedRanges() {
 		_, named := event.Find(e.Ack.Delivery, first)
@@ -74,24 +74,24 @@ func (ledger *Ledger) addUnmatchedAcks(e *story.Event) {
 	}
 
 	key := unmatchedAckKey{partitionKey: partitionKeyOf(&e.Target), memberID: e.Actor.MemberID}
-	if p := ledger.partitions[key.partitionKey]; p != nil {
-		for _, m := range ledger.unmatchedAcks.receivers[memberName{group: key.group, id: key.memberID}] {
-			rest = ledger.matchAcksToMember(m, p, rest)
+	if p := l.partitions[key.partitionKey]; p != nil {
+		for _, m := range l.unmatchedAcks.receivers[memberName{group: key.group, id: key.memberID}] {
+			rest = l.matchAcksToMember(m, p, rest)
 		}
 	}
-	if len(rest) > 0 && ledger.unmatchedAcks.count >= maxUnmatchedAcks {
-		ledger.Dropped.add(rest[0].at, &ledger.Dropped.Events, 1)
+	if len(rest) > 0 && l.unmatchedAcks.count >= maxUnmatchedAcks {
+		l.Dropped.add(rest[0].at, &l.Dropped.Events, 1)
 		return
 	}
 
 	for _, ack := range rest {
-		ledger.unmatchedAcks.addWaiting(key, ack)
+		l.unmatchedAcks.addWaiting(key, ack)
 	}
 }
 
 // matchAcksToMember applies the unmatched acks of one event to the deliveries that have been read, and returns what is
 // left of them.
-func (ledger *Ledger) matchAcksToMember(m *Member, p *Partition, rest []unmatchedAck) []unmatchedAck {
+func (l *Ledger) matchAcksToMember(m *Member, p *Partition, rest []unmatchedAck) []unmatchedAck {
 	if len(rest) == 0 {
 		return nil
 	}
@@ -119,7 +119,7 @@ func (ledger *Ledger) matchAcksToMember(m *Member, p *Partition, rest []unmatche
 
 		var left []unmatchedAck
 		for _, ack := range rest {
-			left = append(left, ledger.matchAckToBatch(b, p, ack)...)
+			left = append(left, l.matchAckToBatch(b, p, ack)...)
 		}
 
 		rest = left
@@ -127,15 +127,15 @@ func (ledger *Ledger) matchAcksToMember(m *Member, p *Partition, rest []unmatche
 	}
 
 	for _, b := range changed {
-		ledger.removeFinishedRanges(b)
+		l.removeFinishedRanges(b)
 	}
 	return rest
 }
 
 // matchWaitingAcksToBatch applies the unmatched acks that were read before their delivery. maxUnmatchedAcks bounds the
 // search.
-func (ledger *Ledger) matchWaitingAcksToBatch(b *Batch, p *Partition) {
-	if ledger.unmatchedAcks.count == 0 {
+func (l *Ledger) matchWaitingAcksToBatch(b *Batch, p *Partition) {
+	if l.unmatchedAcks.count == 0 {
 		return
 	}
 
@@ -144,7 +144,7 @@ func (ledger *Ledger) matchWaitingAcksToBatch(b *Batch, p *Partition) {
 		memberID:     b.Member.ID,
 	}
 
-	all := ledger.unmatchedAcks.waiting[key]
+	all := l.unmatchedAcks.waiting[key]
 	until := b.lastUnackedLockExpiry(p)
 	for i := indexOfFirstAckFrom(all, b.Acquired.Add(-maxClockSkew)); i < len(all) && all[i].at <= until; {
 		if !b.hasUnackedRecordOf(p, all[i]) {
@@ -152,8 +152,8 @@ func (ledger *Ledger) matchWaitingAcksToBatch(b *Batch, p *Partition) {
 			continue
 		}
 
-		rest := ledger.matchAckToBatch(b, p, all[i])
-		ledger.unmatchedAcks.count += len(rest) - 1
+		rest := l.matchAckToBatch(b, p, all[i])
+		l.unmatchedAcks.count += len(rest) - 1
 		if len(rest) == 0 { // moving the few before it is cheaper than moving all after it
 			copy(all[1:], all[:i])
 			all = all[1:]
@@ -166,9 +166,9 @@ func (ledger *Ledger) matchWaitingAcksToBatch(b *Batch, p *Partition) {
 	}
 
 	if len(all) == 0 {
-		delete(ledger.unmatchedAcks.waiting, key)
+		delete(l.unmatchedAcks.waiting, key)
 	} else {
-		ledger.unmatchedAcks.waiting[key] = all
+		l.unmatchedAcks.waiting[key] = all
 	}
 }
 
@@ -203,15 +203,15 @@ func (b *Batch) lastUnackedLockExpiry(p *Partition) (until micros.Time) {
 
 // matchAckToBatch applies an unmatched ack to the ranges of a batch that their member held at its time, and returns
 // what is left of it.
-func (ledger *Ledger) matchAckToBatch(b *Batch, p *Partition, ack unmatchedAck) (rest []unmatchedAck) {
+func (l *Ledger) matchAckToBatch(b *Batch, p *Partition, ack unmatchedAck) (rest []unmatchedAck) {
 	if !b.hasUnackedRecordOf(p, ack) {
 		return []unmatchedAck{ack}
 	}
 
 	for first := ack.first; first <= ack.last; {
-		delivery, end := ledger.splitOutRange(b, p, first, ack.last)
+		delivery, end := l.splitOutRange(b, p, first, ack.last)
 		if delivery == nil || delivery.hasAnyFlag(flagAcked|flagFinished) ||
-			!ledger.tryMatchAckToRange(b, delivery, ack) {
+			!l.tryMatchAckToRange(b, delivery, ack) {
 			rest = append(rest, unmatchedAck{at: ack.at, first: first, last: end, action: ack.action})
 		}
 		first = end + 1
@@ -220,7 +220,7 @@ func (ledger *Ledger) matchAckToBatch(b *Batch, p *Partition, ack unmatchedAck) 
 }
 
 // tryMatchAckToRange applies the acknowledgement if it belongs to the range, and reports whether it does.
-func (ledger *Ledger) tryMatchAckToRange(b *Batch, delivery *deliveryRange, ack unmatchedAck) bool {
+func (l *Ledger) tryMatchAckToRange(b *Batch, delivery *deliveryRange, ack unmatchedAck) bool {
 	status := delivery.lease.Status()
 	at := max(ack.at, b.Acquired)
 
@@ -234,10 +234,10 @@ func (ledger *Ledger) tryMatchAckToRange(b *Batch, delivery *deliveryRange, ack 
 		return false
 	}
 	if action.forwardedType != event.AckRenew {
-		ledger.uncountLapse(b, delivery, &status)
+		l.uncountEndWithoutAck(b, delivery, &status)
 	}
 
-	ledger.applyAckToRange(ack.toAckEvent(b, delivery, &status, at), b, delivery)
+	l.applyAckToRange(ack.toAckEvent(b, delivery, &status, at), b, delivery)
 	return true
 }
 
@@ -285,14 +285,14 @@ func (ack unmatchedAck) toAckEvent(
 	return e
 }
 
-// uncountLapse takes back the end that the proxy of the delivery has inferred, if its event was read first.
-func (ledger *Ledger) uncountLapse(b *Batch, delivery *deliveryRange, status *story.LeaseStatus) {
+// uncountEndWithoutAck takes back the end that the proxy of the delivery has inferred, if its event was read first.
+func (l *Ledger) uncountEndWithoutAck(b *Batch, delivery *deliveryRange, status *story.LeaseStatus) {
 	reason := lapseReasons[delivery.cause]
 	switch {
 	case delivery.hasAnyFlag(flagCountedExpiry):
-		ledger.uncountExpiry(b, delivery, status)
+		l.uncountExpiry(b, delivery, status)
 	case status.Ended && reason != "":
-		ledger.addToPodAndPartitionRows(timeline.Key{Measure: timeline.LockEnded, Detail: reason}, b.Member,
+		l.addToPodAndPartitionRows(timeline.Key{Measure: timeline.LockEnded, Detail: reason}, b.Member,
 			delivery.partition, status.Changed, -delivery.size())
 	}
 	delivery.cause = ""

@@ -170,8 +170,8 @@ func (v *View) mayBeArchivedUnseen(t *Topic, p *unsettledDelivery) bool {
 		(p.state.awaitsRedelivery() && v.causeOfUnknownState(t, p) == story.UnansweredFetch)
 }
 
-// latestPossibleChange returns the latest time at which something may have happened to a record.
-func (v *View) latestPossibleChange(t *Topic, p *unsettledDelivery) micros.Time {
+// latestPossibleStateChangeTime returns the latest time at which something may have happened to a record.
+func (v *View) latestPossibleStateChangeTime(t *Topic, p *unsettledDelivery) micros.Time {
 	if fetches := v.unanswered[t.Group.Name]; p.state.awaitsRedelivery() && v.mayBeArchivedUnseen(t, p) {
 		return max(p.endedAt, micros.FromTime(fetches[len(fetches)-1].To))
 	}
@@ -190,7 +190,8 @@ func (v *View) countUnknownFromBeforePeriod(account *Account) {
 		}
 
 		undecided := v.mayBeArchivedUnseen(account.Topic, &r.Value)
-		if (!undecided && r.Value.state != stateUnknown) || v.latestPossibleChange(account.Topic, &r.Value) < v.From {
+		if (!undecided && r.Value.state != stateUnknown) ||
+			v.latestPossibleStateChangeTime(account.Topic, &r.Value) < v.From {
 			continue
 		}
 
@@ -240,17 +241,17 @@ func (account *Account) markUnknown(first, last int64) (records int64) {
 }
 
 // recordUnansweredFetches keeps the unanswered fetches that an event reports.
-func (ledger *Ledger) recordUnansweredFetches(e *story.Event) {
+func (l *Ledger) recordUnansweredFetches(e *story.Event) {
 	f, ok := coverage.UnansweredFetches(&e.Event)
-	if !ok || (ledger.Options.Group != "" && f.Group != ledger.Options.Group) {
+	if !ok || (l.Options.Group != "" && f.Group != l.Options.Group) {
 		return
 	}
-	if ledger.unanswered[f.Group] == nil && len(ledger.unanswered) >= ledger.Limits.Members {
-		ledger.Dropped.add(eventTime(e), &ledger.Dropped.Events, 1)
+	if l.unanswered[f.Group] == nil && len(l.unanswered) >= l.Limits.Members {
+		l.Dropped.add(eventTime(e), &l.Dropped.Events, 1)
 		return
 	}
-	all := ledger.unanswered[f.Group].With(f)
-	ledger.unanswered[all[0].Group] = all
+	all := l.unanswered[f.Group].With(f)
+	l.unanswered[all[0].Group] = all
 }
 
 // hasGroupMovedPast reports whether the broker has gone on without records that were given back. It always delivers the
@@ -264,7 +265,7 @@ func (v *View) hasGroupMovedPast(account *Account, r ranges.Run[unsettledDeliver
 // the logs.
 func (v *View) isSettledWithoutEvent(account *Account, r ranges.Run[unsettledDelivery]) bool {
 	noticed := noticeDelay
-	due := v.latestPossibleChange(account.Topic, &r.Value).Add(noticed)
+	due := v.latestPossibleStateChangeTime(account.Topic, &r.Value).Add(noticed)
 	logged := (account.AdvancedAt > due && v.QueriedAt.Sub(v.End) < noticed) || v.logsWouldShowRecentDeliveries(account)
 	settledAtBroker := v.QueriedAt > due && account.brokerReportsSettled(r.Last)
 	return logged && settledAtBroker && v.causeOfUnknownState(account.Topic, &r.Value) != story.EventsMissing
@@ -273,11 +274,11 @@ func (v *View) isSettledWithoutEvent(account *Account, r ranges.Run[unsettledDel
 // classifyUnloggedLosses returns the classifications for records that their proxy could not know to be lost. Their
 // topic was deleted, the group's delivery limit is lower than the proxy assumed, or their last delivery has ended
 // unseen.
-func (v *View) classifyUnloggedLosses() (all []classification) {
+func (v *View) classifyUnloggedLosses() (all []rangeOutcome) {
 	for t, accounts := range v.Accounts {
 		brokerLimit := v.GroupConfig(t).Number(sharelag.DeliveryLimit)
 		allLogs := !v.OneProxy && !slices.ContainsFunc(accounts, func(account *Account) bool {
-			return account.balanceOfHoles().Unseen > 0
+			return account.balanceOfUnloggedRanges().Unseen > 0
 		})
 		for _, account := range accounts {
 			for r := range account.unsettled.All() {
@@ -289,8 +290,8 @@ func (v *View) classifyUnloggedLosses() (all []classification) {
 					last.state == stateBrokerClosed
 				isVerifiable := allLogs && r.First >= account.logStartOffset()
 
-				at := v.latestPossibleChange(t, &last)
-				found := classification{
+				at := v.latestPossibleStateChangeTime(t, &last)
+				found := rangeOutcome{
 					deliveryEnd: deliveryEnd{
 						partition:     account.Partition,
 						member:        last.member,
@@ -309,7 +310,7 @@ func (v *View) classifyUnloggedLosses() (all []classification) {
 					continue
 				case v.Deleted[t] && !v.hasGroupMovedPast(account, r):
 					found.cause = CauseTopicDeleted
-					all = appendLostIfNoDeadLetter(all, found)
+					all = appendRangesWithoutDeadLetterAsLost(all, found)
 					continue
 				case v.mayBeArchivedUnseen(t, &last) && isVerifiable && v.isSettledWithoutEvent(account, r):
 				case last.state != stateAvailable:
@@ -325,7 +326,7 @@ func (v *View) classifyUnloggedLosses() (all []classification) {
 					continue
 				}
 
-				all = appendLostIfNoDeadLetter(append(all, found), found)
+				all = appendRangesWithoutDeadLetterAsLost(append(all, found), found)
 			}
 		}
 	}
@@ -382,8 +383,8 @@ func (v *View) hasActiveMembers(t *Topic) bool {
 
 // TopicsWithoutGroup returns the names of the topics whose groups the brokers lack. BrokersLostStartOffset needs their
 // ends.
-func (ledger *Ledger) TopicsWithoutGroup(lacks func(group string) bool) (names []string) {
-	for _, g := range ledger.GroupsByName {
+func (l *Ledger) TopicsWithoutGroup(lacks func(group string) bool) (names []string) {
+	for _, g := range l.GroupsByName {
 		for _, t := range g.Topics {
 			if t.Name != "" && lacks(g.Name) {
 				names = append(names, t.Name)

@@ -90,7 +90,7 @@ func (rs *Reports) Limits(f Fleet) []*Limit {
 
 	for _, l := range all {
 		l.findProxiesWithoutLimit(f)
-		l.LeaveUnseen = l.hasUnseenLeave()
+		l.LeaveUnseen = l.hasUnconfirmedMemberRemoval()
 		if l.Reason == event.ReasonRule {
 			l.Note = rs.RuleNote(l.Policy, l.Rule, l.To)
 		}
@@ -151,8 +151,9 @@ func (l *Limit) continuesAt(at micros.Time) bool {
 	return at <= l.To || l.State == Active || awaitsSuccessor
 }
 
-// hasUnseenLeave reports whether a proxy has missed the heartbeats of a member that no other proxy has removed.
-func (l *Limit) hasUnseenLeave() bool {
+// hasUnconfirmedMemberRemoval reports whether a proxy has missed the heartbeats of a member that no other proxy has
+// removed.
+func (l *Limit) hasUnconfirmedMemberRemoval() bool {
 	for _, p := range l.Parts {
 		if !p.leaveUnseen {
 			continue

@@ -50,7 +50,7 @@ func parseObjectFields(object []byte) map[string]json.RawMessage {
 }
 
 // appendEventsFromValue appends the audit events that a JSON value is or wraps, and counts those that it cannot read.
-func (u *unwrapper) appendEventsFromValue(dst, value []byte, level int) []byte {
+func (u *unwrapper) appendEventsFromValue(dst, value []byte, nestingDepth int) []byte {
 	value = bytes.TrimSpace(value)
 	before := u.eventCount + u.unreadable
 	var text string
@@ -58,18 +58,18 @@ func (u *unwrapper) appendEventsFromValue(dst, value []byte, level int) []byte {
 	var items []json.RawMessage
 
 	switch {
-	case len(value) == 0 || level > maxEnvelopeDepth:
+	case len(value) == 0 || nestingDepth > maxEnvelopeDepth:
 	case looksLikeOriginalEvent(value) && json.Valid(value):
 		return u.appendEvent(dst, value)
 	case value[0] == '{':
-		dst = u.appendEventsFromObject(dst, value, level)
+		dst = u.appendEventsFromObject(dst, value, nestingDepth)
 	case value[0] == '"' && json.Unmarshal(value, &text) == nil:
-		dst = u.appendEventsFromValue(dst, []byte(text), level+1)
+		dst = u.appendEventsFromValue(dst, []byte(text), nestingDepth+1)
 	case value[0] == '[' && json.Unmarshal(value, &raw) == nil: // journald writes unusual text as numbers
-		dst = u.appendEventsFromValue(dst, raw, level+1)
+		dst = u.appendEventsFromValue(dst, raw, nestingDepth+1)
 	case value[0] == '[' && bytes.IndexByte(value, '{') > 0 && json.Unmarshal(value, &items) == nil:
 		for _, item := range items {
-			dst = u.appendEventsFromValue(dst, item, level+1)
+			dst = u.appendEventsFromValue(dst, item, nestingDepth+1)
 		}
 	}
 
@@ -80,7 +80,7 @@ func (u *unwrapper) appendEventsFromValue(dst, value []byte, level int) []byte {
 }
 
 // appendEventsFromObject reads an object: a collector's record, or an audit event that a pipeline has written again.
-func (u *unwrapper) appendEventsFromObject(dst, object []byte, level int) []byte {
+func (u *unwrapper) appendEventsFromObject(dst, object []byte, nestingDepth int) []byte {
 	fields := parseObjectFields(object)
 	before := u.eventCount
 
@@ -100,7 +100,7 @@ func (u *unwrapper) appendEventsFromObject(dst, object []byte, level int) []byte
 
 	for _, field := range messageFields {
 		if m := fields[field]; m != nil {
-			dst = u.appendEventsFromValue(dst, m, level+1)
+			dst = u.appendEventsFromValue(dst, m, nestingDepth+1)
 			if u.eventCount > before {
 				return dst
 			}

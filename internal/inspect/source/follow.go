@@ -111,7 +111,7 @@ func (f *followedFile) Read(p []byte) (int, error) {
 			f.next = nil
 			continue
 		}
-		if f.handleRotation() {
+		if f.reopenOrRewindIfRotated() {
 			continue
 		}
 		if !f.caughtUp {
@@ -127,9 +127,9 @@ func (f *followedFile) Read(p []byte) (int, error) {
 	}
 }
 
-// handleRotation rewinds a truncated file, or opens a new, non-empty file that has taken its name. It reports whether
-// there is more to read.
-func (f *followedFile) handleRotation() bool {
+// reopenOrRewindIfRotated rewinds a truncated file, or opens a new, non-empty file that has taken its name. It reports
+// whether there is more to read.
+func (f *followedFile) reopenOrRewindIfRotated() bool {
 	named, err := os.Stat(f.path)
 	if err != nil {
 		return false // the file was moved, and there is no new one yet

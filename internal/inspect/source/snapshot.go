@@ -84,7 +84,7 @@ func OpenSnapshot(names []string, stdin io.Reader, warn Warn) (*Snapshot, error)
 }
 
 // warnOfUnreadRotatedFiles adds a warning for each log whose current file is read without all its rotated ones.
-func (s *Snapshot) warnOfUnreadRotatedFiles(names []string, beside map[string][]fileName) {
+func (s *Snapshot) warnOfUnreadRotatedFiles(names []string, rotatedByLog map[string][]fileName) {
 	covered := map[string]bool{}
 	for _, name := range names {
 		covered[parseFileName(name).absoluteStem()] = true
@@ -96,7 +96,7 @@ func (s *Snapshot) warnOfUnreadRotatedFiles(names []string, beside map[string][]
 
 	for _, log := range names {
 		unread := 0
-		for _, n := range beside[log] {
+		for _, n := range rotatedByLog[log] {
 			if stem := n.absoluteStem(); !covered[stem] {
 				covered[stem] = true // the plain and the compressed form count once
 				unread++
@@ -184,7 +184,7 @@ func (s *Snapshot) openLogFiles(named []fileName) (present []fileName, err error
 }
 
 // openRotatedFiles opens rotated files, which are sorted. listed says that the names may come from a shell's pattern.
-func (s *Snapshot) openRotatedFiles(names []fileName, listed bool, present []fileName) error {
+func (s *Snapshot) openRotatedFiles(names []fileName, mayBeFromGlob bool, present []fileName) error {
 	for len(names) > 0 {
 		forms := 1
 		for forms < len(names) && names[forms].stem == names[0].stem {
@@ -198,10 +198,10 @@ func (s *Snapshot) openRotatedFiles(names []fileName, listed bool, present []fil
 		case err == nil:
 		case !errors.Is(err, fs.ErrNotExist):
 			return err
-		case n.isTemporary() && listed: // a crash has left it, and its source has expired since
+		case n.isTemporary() && mayBeFromGlob: // a crash has left it, and its source has expired since
 		case n.isTemporary():
 			return s.openAndAddFile(n.path, n.log)
-		case !listed || (len(present) == 0 && len(s.dirs.rotatedFiles(n.log)) == 0):
+		case !mayBeFromGlob || (len(present) == 0 && len(s.dirs.rotatedFiles(n.log)) == 0):
 			return err
 		case n.date == "": // the file has a higher number now
 		default:

@@ -112,7 +112,7 @@ func (u *unwrapper) appendEventsFromPartialLine(dst, part []byte) []byte {
 		if len(rest) == 0 && len(part) > 0 {
 			return dst
 		}
-		part = u.beginLine(rest)
+		part = u.beginLineAndStripPrefix(rest)
 	}
 
 	if u.skipping {
@@ -126,8 +126,9 @@ func (u *unwrapper) appendEventsFromPartialLine(dst, part []byte) []byte {
 // append.
 func trimLeadingZeroBytes(line []byte) []byte { return bytes.TrimLeft(line, "\x00") }
 
-// beginLine returns a line without what other programs have put in front, such as a time or the name of a pod.
-func (u *unwrapper) beginLine(line []byte) []byte {
+// beginLineAndStripPrefix returns a line without what other programs have put in front, such as a time or the name of a
+// pod.
+func (u *unwrapper) beginLineAndStripPrefix(line []byte) []byte {
 	u.inLine = true
 	u.lineNumber++
 	if !u.warnedCompressed && startsWithCompressionMagic(line) {

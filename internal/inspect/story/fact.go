@@ -13,9 +13,9 @@ import (
 // Holder is a member of a group, as one process of a proxy saw it.
 type Holder struct{ Stream, Member string }
 
-// fact is what one event says about one offset. A repeated event gives an equal fact. Times are by the clock of the
-// holder's proxy. Numbers are 0 if the event does not have them.
-type fact struct {
+// offsetEvent is what one event says about one offset. A repeated event gives an equal fact. Times are by the clock of
+// the holder's proxy. Numbers are 0 if the event does not have them.
+type offsetEvent struct {
 	holder         unique.Handle[Holder]
 	seq            uint64
 	at             micros.Time
@@ -26,15 +26,15 @@ type fact struct {
 	broker         int32
 	deliveryCount  int16
 	deliveryLimit  int16
-	kind           factKind
-	flags          factFlags
+	kind           offsetEventKind
+	flags          offsetEventFlags
 }
 
-// factKind is what happened. For an acknowledgement, it is the type that the broker received.
-type factKind uint8
+// offsetEventKind is what happened. For an acknowledgement, it is the type that the broker received.
+type offsetEventKind uint8
 
 const (
-	kindAcquire factKind = iota
+	kindAcquire offsetEventKind = iota
 	kindWithheld
 	kindRenew
 	kindRelease
@@ -46,9 +46,9 @@ const (
 	kindDeadLetter
 )
 
-func (k factKind) isAck() bool { return kindWithheld <= k && k <= kindOtherAck }
+func (k offsetEventKind) isAck() bool { return kindWithheld <= k && k <= kindOtherAck }
 
-var ackKinds = map[string]factKind{
+var ackKinds = map[string]offsetEventKind{
 	"":               kindWithheld,
 	event.AckRenew:   kindRenew,
 	event.AckRelease: kindRelease,
@@ -57,40 +57,43 @@ var ackKinds = map[string]factKind{
 	event.AckGap:     kindGap,
 }
 
-type factFlags uint16
+type offsetEventFlags uint16
 
 const (
-	flagNoError         factFlags = 1 << iota // the broker responded without an error
-	flagMayBeApplied                          // the broker did not confirm the acknowledgement, but may have applied it
-	flagTransactional                         // the acknowledgement is part of a transaction
-	flagNotHeld                               // the proxy knew of no delivery of the offset to this client
-	flagHadRecord                             // the client reported a gap, but there was a record
-	flagRecovered                             // the event was written after a crash, from the journal
-	flagDeadLetter                            // the event names a dead letter
-	flagNoPayload                             // the dead letter does not have the whole record
-	flagLimitFromBroker                       // a broker gave the delivery limit
-	flagLimitConfigured                       // the delivery limit is configured for the group
-	flagAtLimit                               // the proxy took this delivery for the last
-	flagLockExpired                           // the lease ended with its lock
+	flagNoError offsetEventFlags = 1 << iota // the broker responded without an error
+	// the broker did not confirm the acknowledgement, but may have applied it
+	flagMayBeApplied
+	flagTransactional   // the acknowledgement is part of a transaction
+	flagNotHeld         // the proxy knew of no delivery of the offset to this client
+	flagHadRecord       // the client reported a gap, but there was a record
+	flagRecovered       // the event was written after a crash, from the journal
+	flagDeadLetter      // the event names a dead letter
+	flagNoPayload       // the dead letter does not have the whole record
+	flagLimitFromBroker // a broker gave the delivery limit
+	flagLimitConfigured // the delivery limit is configured for the group
+	flagAtLimit         // the proxy took this delivery for the last
+	flagLockExpired     // the lease ended with its lock
 	// the record is delivered again whatever its count, as after a change of the leader
 	flagRedelivers
 	flagBrokerClosed // the broker ended the connection
 	flagTxnMarker    // the offset has a transaction marker
 )
 
-func (f *fact) hasAny(oneOf factFlags) bool { return f.flags&oneOf != 0 }
+func (e *offsetEvent) hasAny(oneOf offsetEventFlags) bool { return e.flags&oneOf != 0 }
 
-func (f *fact) setFlagIf(flag factFlags, on bool) {
+func (e *offsetEvent) setFlagIf(flag offsetEventFlags, on bool) {
 	if on {
-		f.flags |= flag
+		e.flags |= flag
 	}
 }
 
 // isUnconfirmedClaim reports whether the fact is only a client's claim.
-func (f *fact) isUnconfirmedClaim() bool { return f.hasAny(flagNotHeld) && !f.hasAny(flagNoError) }
+func (e *offsetEvent) isUnconfirmedClaim() bool {
+	return e.hasAny(flagNotHeld) && !e.hasAny(flagNoError)
+}
 
-// compareFacts gives facts one order, whatever the order of their events was.
-func compareFacts(a, b *fact) int {
+// compareOffsetEvents gives facts one order, whatever the order of their events was.
+func compareOffsetEvents(a, b *offsetEvent) int {
 	if a.at != b.at {
 		return cmp.Compare(a.at, b.at)
 	}
@@ -99,23 +102,23 @@ func compareFacts(a, b *fact) int {
 		cmp.Compare(a.seq, b.seq), cmp.Compare(a.kind, b.kind))
 }
 
-// factFromEvent returns what an event says about an offset, if anything.
-func factFromEvent(e *Event, offset int64) (fact, bool) {
+// offsetEventFrom returns what an event says about an offset, if anything.
+func offsetEventFrom(e *Event, offset int64) (offsetEvent, bool) {
 	switch e.Type {
 	case event.TypeAcquire:
-		return factFromAcquire(e, offset)
+		return offsetEventFromAcquire(e, offset)
 	case event.TypeAck:
-		return factFromAck(e, offset)
+		return offsetEventFromAck(e, offset)
 	case event.TypeLeaseLapsed, event.TypePresumedArchived:
-		return factFromLapse(e, offset)
+		return offsetEventFromLapse(e, offset)
 	case event.TypeDeadLetter:
-		return factFromDeadLetter(e, offset)
+		return offsetEventFromDeadLetter(e, offset)
 	}
-	return fact{}, false
+	return offsetEvent{}, false
 }
 
-func newFact(k factKind, e *Event, delivery event.Delivery, limit event.Limit) fact {
-	f := fact{
+func newOffsetEvent(k offsetEventKind, e *Event, delivery event.Delivery, limit event.Limit) offsetEvent {
+	f := offsetEvent{
 		kind:          k,
 		holder:        unique.Make(Holder{Stream: e.Origin(), Member: e.Actor.MemberID}),
 		seq:           e.Stream.Seq,
@@ -144,12 +147,12 @@ func newFact(k factKind, e *Event, delivery event.Delivery, limit event.Limit) f
 	return f
 }
 
-func factFromAcquire(e *Event, offset int64) (fact, bool) {
+func offsetEventFromAcquire(e *Event, offset int64) (offsetEvent, bool) {
 	delivery, ok := event.Find(e.Lease.Ranges, offset)
 	lock := float64(e.Lease.LockTimeoutMs)
 	delivery.Acquired = e.At()
 	delivery.LockMs = &lock
-	f := newFact(kindAcquire, e, delivery, e.Lease.Limit)
+	f := newOffsetEvent(kindAcquire, e, delivery, e.Lease.Limit)
 	f.setFlagIf(flagTxnMarker, slices.Contains(e.Lease.Markers, event.Offset(offset)))
 	return f, ok
 }
@@ -157,7 +160,7 @@ func factFromAcquire(e *Event, offset int64) (fact, bool) {
 // notLeaderErrors has the errors of a broker that no longer leads a partition from which it has delivered records.
 var notLeaderErrors = []string{"UNKNOWN_TOPIC_OR_PARTITION", "NOT_LEADER_OR_FOLLOWER", "FENCED_LEADER_EPOCH"}
 
-func factFromAck(e *Event, offset int64) (fact, bool) {
+func offsetEventFromAck(e *Event, offset int64) (offsetEvent, bool) {
 	clientType, sent := e.Ack.Types(offset)
 	k, known := ackKinds[sent]
 	if !known {
@@ -165,7 +168,7 @@ func factFromAck(e *Event, offset int64) (fact, bool) {
 	}
 
 	delivery, seen := event.Find(e.Ack.Delivery, offset)
-	f := newFact(k, e, delivery, e.Ack.Limit)
+	f := newOffsetEvent(k, e, delivery, e.Ack.Limit)
 	v := &e.Verdict
 	f.setFlagIf(flagNoError, sent != "" && v.State == event.VerdictAccepted)
 	outcomeUnknown := v.State == event.VerdictUnknown || (v.State == event.VerdictRefused && v.MayBeApplied())
@@ -174,7 +177,8 @@ func factFromAck(e *Event, offset int64) (fact, bool) {
 	f.setFlagIf(flagTransactional, e.Request.Carrier == event.CarrierTransaction)
 	hasNoDelivery := !seen && e.Ack.DeliveryOmitted == 0
 	f.setFlagIf(flagNotHeld, hasNoDelivery && (f.hasAny(flagRecovered) || slices.Contains(e.Anomalies, "ack_not_held")))
-	f.setFlagIf(flagHadRecord, k == kindGap && (clientType != sent || slices.Contains(e.Anomalies, "gap_over_delivered")))
+	f.setFlagIf(flagHadRecord,
+		k == kindGap && (clientType != sent || slices.Contains(e.Anomalies, "gap_over_delivered")))
 	f.setDeadLetterFlags(e.DeadLetter(offset))
 
 	if k == kindRenew && e.Time.Reply != nil && e.Ack.LockTimeoutMs > 0 {
@@ -187,9 +191,9 @@ func factFromAck(e *Event, offset int64) (fact, bool) {
 	return f, clientType != ""
 }
 
-func factFromLapse(e *Event, offset int64) (fact, bool) {
+func offsetEventFromLapse(e *Event, offset int64) (offsetEvent, bool) {
 	delivery, ok := event.Find(e.Lease.Ranges, offset)
-	f := newFact(kindLapse, e, delivery, e.Lease.Limit)
+	f := newOffsetEvent(kindLapse, e, delivery, e.Lease.Limit)
 	reason := e.Lease.Reason
 	f.deliveryLimit = cmp.Or(f.deliveryLimit, int16(e.Lease.AssumedLimit))
 	f.setFlagIf(flagAtLimit, e.Type == event.TypePresumedArchived)
@@ -199,17 +203,17 @@ func factFromLapse(e *Event, offset int64) (fact, bool) {
 	return f, ok
 }
 
-func factFromDeadLetter(e *Event, offset int64) (fact, bool) {
+func offsetEventFromDeadLetter(e *Event, offset int64) (offsetEvent, bool) {
 	deadLetter := e.DeadLetter(offset)
 	if deadLetter == nil {
-		return fact{}, false
+		return offsetEvent{}, false
 	}
-	f := newFact(kindDeadLetter, e, event.Delivery{Count: deadLetter.DeliveryCount}, event.Limit{})
+	f := newOffsetEvent(kindDeadLetter, e, event.Delivery{Count: deadLetter.DeliveryCount}, event.Limit{})
 	f.setDeadLetterFlags(deadLetter)
 	return f, true
 }
 
-func (f *fact) setDeadLetterFlags(l *event.DeadLetters) {
-	f.setFlagIf(flagDeadLetter, l != nil && l.State != event.LetterLost)
-	f.setFlagIf(flagNoPayload, l != nil && l.LacksPayload())
+func (e *offsetEvent) setDeadLetterFlags(l *event.DeadLetters) {
+	e.setFlagIf(flagDeadLetter, l != nil && l.State != event.LetterLost)
+	e.setFlagIf(flagNoPayload, l != nil && l.LacksPayload())
 }

@@ -21,7 +21,7 @@ type Stretch[T any] struct {
 
 // foldRepetitions splits a list so that a bounded number of its items is shown: edge items at each end, and the first
 // and the last item of each kind. So a rare event stays visible among thousands of equal ones.
-func foldRepetitions[T any, K comparable](items []T, edge int, kindOf func(T) K) []Stretch[T] {
+func foldRepetitions[T any, K comparable](items []T, keepAtEachEnd int, kindOf func(T) K) []Stretch[T] {
 	keep := make([]bool, len(items))
 	lastOfKind := map[K]int{}
 	for i, item := range items {
@@ -31,7 +31,7 @@ func foldRepetitions[T any, K comparable](items []T, edge int, kindOf func(T) K)
 		if known || isFirst {
 			lastOfKind[kind] = i
 		}
-		keep[i] = isFirst || i < edge || i >= len(items)-edge
+		keep[i] = isFirst || i < keepAtEachEnd || i >= len(items)-keepAtEachEnd
 	}
 
 	for _, i := range lastOfKind {

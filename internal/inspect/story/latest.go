@@ -16,7 +16,7 @@ const MaxLapseLogDelay = 10 * time.Second
 const (
 	defaultDeliveryLimit = 5   // the brokers' default; assumed for events without a limit
 	minDeliveryLimit     = 2   // the lowest limit that brokers allow
-	maxFacts             = 128 // per Latest; enough for the highest limit that brokers allow, 25
+	maxOffsetEvents      = 128 // per Latest; enough for the highest limit that brokers allow, 25
 )
 
 // Latest is the latest delivery of a record, with its result. The zero value means that no event mentions the record.
@@ -31,59 +31,65 @@ type Latest struct {
 
 	minDeliveryCount int16 // the delivery count, or else the lowest that it can be
 	deliveryLimit    int16
-	flags            factFlags
+	flags            offsetEventFlags
 	factCount        uint8
 	cause            Cause
 	state            State
 	holder           unique.Handle[Holder]
-	facts            *factList
+	facts            *offsetEventList
 }
 
-// factList has the facts behind a Latest, because an event of another proxy can still change their order.
-type factList struct {
-	fact
-	next *factList
+// offsetEventList has the facts behind a Latest, because an event of another proxy can still change their order.
+type offsetEventList struct {
+	offsetEvent
+	next *offsetEventList
 }
 
 // Acquire applies a share.acquire event to the record at an offset.
-func (l Latest) Acquire(e *Event, offset int64) Latest { return l.withFact(factFromAcquire(e, offset)) }
+func (l Latest) Acquire(e *Event, offset int64) Latest {
+	return l.withOffsetEvent(offsetEventFromAcquire(e, offset))
+}
 
 // Acknowledge applies a share.ack event.
-func (l Latest) Acknowledge(e *Event, offset int64) Latest { return l.withFact(factFromAck(e, offset)) }
+func (l Latest) Acknowledge(e *Event, offset int64) Latest {
+	return l.withOffsetEvent(offsetEventFromAck(e, offset))
+}
 
 // Lapse applies a share.lease_lapsed or share.presumed_archived event.
-func (l Latest) Lapse(e *Event, offset int64) Latest { return l.withFact(factFromLapse(e, offset)) }
+func (l Latest) Lapse(e *Event, offset int64) Latest {
+	return l.withOffsetEvent(offsetEventFromLapse(e, offset))
+}
 
 // DeadLetter applies a share.dead_letter event.
 func (l Latest) DeadLetter(e *Event, offset int64) Latest {
-	return l.withFact(factFromDeadLetter(e, offset))
+	return l.withOffsetEvent(offsetEventFromDeadLetter(e, offset))
 }
 
-func (l Latest) withFact(f fact, coversOffset bool) Latest {
+func (l Latest) withOffsetEvent(f offsetEvent, coversOffset bool) Latest {
 	if !coversOffset || f.isUnconfirmedClaim() {
 		return l
 	}
 
-	facts := make([]*fact, 0, 8)
+	facts := make([]*offsetEvent, 0, 8)
 	for known := l.facts; known != nil; known = known.next {
-		if known.fact == f {
+		if known.offsetEvent == f {
 			return l
 		}
-		facts = append(facts, &known.fact)
+		facts = append(facts, &known.offsetEvent)
 	}
 
-	list := &factList{fact: f, next: l.facts}
-	facts = append(facts, &list.fact)
-	if len(facts) > maxFacts {
+	list := &offsetEventList{offsetEvent: f, next: l.facts}
+	facts = append(facts, &list.offsetEvent)
+	if len(facts) > maxOffsetEvents {
 		facts = keepMostImportantHalf(facts)
 		list = nil
 		for _, f := range facts {
-			list = &factList{fact: *f, next: list}
+			list = &offsetEventList{offsetEvent: *f, next: list}
 		}
 	}
 
 	var history leaseHistory
-	history.applyFacts(facts, nil)
+	history.applyEvents(facts, nil)
 	l = history.summarizeAsLatest()
 	l.facts, l.factCount = list, uint8(len(facts))
 	return l
@@ -91,8 +97,8 @@ func (l Latest) withFact(f fact, coversOffset bool) Latest {
 
 // keepMostImportantHalf returns half of the facts. It first drops what a member can repeat at will, and then the
 // oldest.
-func keepMostImportantHalf(facts []*fact) []*fact {
-	weight := func(f *fact) int {
+func keepMostImportantHalf(facts []*offsetEvent) []*offsetEvent {
+	weight := func(f *offsetEvent) int {
 		isIneffectiveAck := f.kind != kindAcquire && f.kind < kindLapse &&
 			!f.hasAny(flagNoError|flagMayBeApplied|flagDeadLetter)
 		if f.hasAny(flagNotHeld) || f.kind == kindRenew || isIneffectiveAck {
@@ -100,7 +106,9 @@ func keepMostImportantHalf(facts []*fact) []*fact {
 		}
 		return 1
 	}
-	slices.SortFunc(facts, func(a, b *fact) int { return cmp.Or(weight(a)-weight(b), compareFacts(a, b)) })
+	slices.SortFunc(facts, func(a, b *offsetEvent) int {
+		return cmp.Or(weight(a)-weight(b), compareOffsetEvents(a, b))
+	})
 	return facts[len(facts)/2:]
 }
 
@@ -133,7 +141,8 @@ func (history *leaseHistory) summarizeAsLatest() Latest {
 			l.state = Lapsed
 			l.cause = NoCause
 			l.flags |= flagAtLimit
-		case d.state == Acquired && d.hasAny(flagLockExpired) && !hasUnmatchedAck: // the event about the lapse is still to come
+		case d.state == Acquired && d.hasAny(flagLockExpired) && !hasUnmatchedAck:
+			// the event about the lapse is still to come
 			l.state = Lapsed
 		case d.endedAtDeliveryLimit(), d.deliveryCount == 0 && d.state == Released &&
 			l.minDeliveryCount == cmp.Or(d.deliveryLimit, defaultDeliveryLimit):

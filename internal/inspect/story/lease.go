@@ -22,7 +22,7 @@ type lease struct {
 	broker        int32
 	deliveryCount int16
 	deliveryLimit int16
-	flags         factFlags // the flags of its facts that apply to the whole delivery
+	flags         offsetEventFlags // the flags of its facts that apply to the whole delivery
 
 	state        State // without regard to the delivery limit and dead letters; empty if nothing proves the delivery
 	cause        Cause
@@ -33,7 +33,7 @@ type lease struct {
 	mayBeSettled bool // an acknowledgement may have settled the record
 }
 
-func newLease(f *fact) *lease {
+func newLease(f *offsetEvent) *lease {
 	l := &lease{
 		holder:        f.holder,
 		acquiredAt:    f.acquiredAt,
@@ -49,10 +49,10 @@ func newLease(f *fact) *lease {
 	return l
 }
 
-func (l *lease) hasAny(oneOf factFlags) bool { return l.flags&oneOf != 0 }
+func (l *lease) hasAny(oneOf offsetEventFlags) bool { return l.flags&oneOf != 0 }
 
-// applyFact applies the next fact. For an acknowledgement, it reports whether the member no longer held the record.
-func (l *lease) applyFact(f *fact) (late bool) {
+// applyEvent applies the next fact. For an acknowledgement, it reports whether the member no longer held the record.
+func (l *lease) applyEvent(f *offsetEvent) (ackedAfterLeaseEnd bool) {
 	if f.isUnconfirmedClaim() {
 		return l.ended
 	}
@@ -69,7 +69,7 @@ func (l *lease) applyFact(f *fact) (late bool) {
 		l.seq = f.seq
 		l.changedAt = max(l.changedAt, f.at)
 	case kindLapse:
-		l.applyLapse(f)
+		l.applyEndWithoutAck(f)
 	case kindDeadLetter:
 		isFirstDeadLetter := f.hasAny(flagDeadLetter) && !l.hasAny(flagDeadLetter)
 		// a policy knew that this delivery was the last
@@ -77,16 +77,16 @@ func (l *lease) applyFact(f *fact) (late bool) {
 			l.flags |= flagAtLimit
 		}
 	default:
-		late = l.applyAck(f)
+		ackedAfterLeaseEnd = l.applyAck(f)
 	}
 
 	l.flags |= f.flags & (flagDeadLetter | flagTxnMarker)
-	return late
+	return ackedAfterLeaseEnd
 }
 
 // applyAck applies an acknowledgement. A broker also reports no error for a record that is settled already, so its
 // response proves something only while the member holds the record.
-func (l *lease) applyAck(f *fact) (late bool) {
+func (l *lease) applyAck(f *offsetEvent) (ackedAfterLeaseEnd bool) {
 	deadline := l.lockEnd
 	if f.hasAny(flagNoError) {
 		deadline = deadline.Add(lockTolerance)
@@ -97,17 +97,17 @@ func (l *lease) applyAck(f *fact) (late bool) {
 		l.flags |= flagLockExpired
 	}
 
-	late = l.ended || overdue
-	if late && f.kind == kindRenew && f.hasAny(flagNoError) {
+	ackedAfterLeaseEnd = l.ended || overdue
+	if ackedAfterLeaseEnd && f.kind == kindRenew && f.hasAny(flagNoError) {
 		l.renewedLate = true
 	}
-	if !late {
+	if !ackedAfterLeaseEnd {
 		l.flags |= f.flags & flagRedelivers
 		l.changedAt = f.at
 	}
 
 	switch {
-	case late:
+	case ackedAfterLeaseEnd:
 		if f.hasAny(flagNoError) && !l.state.Settled() && !l.hasAny(flagAtLimit) {
 			l.markUnknown(NotHeld, true)
 		}
@@ -119,7 +119,7 @@ func (l *lease) applyAck(f *fact) (late bool) {
 		l.applyConfirmedAck(f)
 	}
 
-	return late
+	return ackedAfterLeaseEnd
 }
 
 // markUnknown makes the state unknown. If the record may be settled, the end of the lease will not clear that up.
@@ -128,7 +128,7 @@ func (l *lease) markUnknown(cause Cause, maySettle bool) {
 }
 
 // applyConfirmedAck applies an acknowledgement that the broker has applied.
-func (l *lease) applyConfirmedAck(f *fact) {
+func (l *lease) applyConfirmedAck(f *offsetEvent) {
 	l.cause = NoCause
 	l.mayBeSettled = false
 	l.flags = l.flags &^ flagRedelivers
@@ -158,7 +158,7 @@ func (l *lease) applyConfirmedAck(f *fact) {
 }
 
 // applyRelease applies a Release. A policy writes a dead letter for one only at the delivery limit.
-func (l *lease) applyRelease(f *fact) {
+func (l *lease) applyRelease(f *offsetEvent) {
 	l.state = Released
 	switch {
 	case f.deliveryLimit > 0 && l.deliveryCount >= f.deliveryLimit:
@@ -170,8 +170,8 @@ func (l *lease) applyRelease(f *fact) {
 	}
 }
 
-// applyLapse applies the end of the lease.
-func (l *lease) applyLapse(f *fact) {
+// applyEndWithoutAck applies the end of the lease.
+func (l *lease) applyEndWithoutAck(f *offsetEvent) {
 	l.flags |= f.flags & flagAtLimit
 	if l.ended {
 		return
@@ -199,7 +199,7 @@ func (l *lease) endedAtDeliveryLimit() bool {
 // wasFinalDeliveryAckedLate reports whether the member acknowledged the last delivery only after its lock, and before
 // the proxy had noticed the end of that. A broker reports no error for a record that it has archived.
 func (l *lease) wasFinalDeliveryAckedLate() bool {
-	late := l.hasAny(flagLockExpired) && (l.state == Acquired || l.cause == NotHeld)
+	ackedAfterLeaseEnd := l.hasAny(flagLockExpired) && (l.state == Acquired || l.cause == NotHeld)
 	reachedLimit := l.deliveryLimit > 0 && l.deliveryCount >= l.deliveryLimit
-	return late && reachedLimit && !l.hasAny(flagRedelivers)
+	return ackedAfterLeaseEnd && reachedLimit && !l.hasAny(flagRedelivers)
 }

@@ -9,7 +9,7 @@ import (
 type leaseHistory struct {
 	leases         []*lease
 	byHolder       map[unique.Handle[Holder]][]*lease // nil while there are few leases
-	deadLetter     *fact                              // the latest fact that names a dead letter
+	deadLetter     *offsetEvent                       // the latest fact that names a dead letter
 	orderedByClock bool                               // clocks of different proxies decided the order of deliveries
 }
 
@@ -25,12 +25,15 @@ func mostRecentLeases(leases []*lease) []*lease {
 	return leases[max(0, len(leases)-maxLookBackLeases):]
 }
 
-// applyFacts applies facts, which may be in any order, and puts the leases in the order of their delivery. visit, if it
-// is not nil, is called with the lease of each fact that belongs to the story.
-func (history *leaseHistory) applyFacts(facts []*fact, visit func(f *fact, l *lease, late bool)) {
-	slices.SortFunc(facts, compareFacts)
+// applyEvents applies facts, which may be in any order, and puts the leases in the order of their delivery. visit, if
+// it is not nil, is called with the lease of each fact that belongs to the story.
+func (history *leaseHistory) applyEvents(
+	facts []*offsetEvent,
+	visit func(f *offsetEvent, l *lease, ackedAfterLeaseEnd bool),
+) {
+	slices.SortFunc(facts, compareOffsetEvents)
 	for i, f := range facts {
-		if f.hasAny(flagRecovered) && isDuplicateFact(f, facts[:i]) {
+		if f.hasAny(flagRecovered) && isDuplicateOffsetEvent(f, facts[:i]) {
 			continue
 		}
 
@@ -43,8 +46,8 @@ func (history *leaseHistory) applyFacts(facts []*fact, visit func(f *fact, l *le
 		if f.hasAny(flagDeadLetter) || f.kind == kindDeadLetter {
 			history.deadLetter = f
 		}
-		if late := l.applyFact(f); visit != nil {
-			visit(f, l, late)
+		if ackedAfterLeaseEnd := l.applyEvent(f); visit != nil {
+			visit(f, l, ackedAfterLeaseEnd)
 		}
 	}
 
@@ -52,8 +55,9 @@ func (history *leaseHistory) applyFacts(facts []*fact, visit func(f *fact, l *le
 	markOvertakenLeases(history.leases)
 }
 
-// isDuplicateFact reports whether a fact that was recovered from the journal repeats one of the sorted facts before it.
-func isDuplicateFact(f *fact, before []*fact) bool {
+// isDuplicateOffsetEvent reports whether a fact that was recovered from the journal repeats one of the sorted facts
+// before it.
+func isDuplicateOffsetEvent(f *offsetEvent, before []*offsetEvent) bool {
 	for _, other := range slices.Backward(before[max(0, len(before)-maxUnindexedLeases):]) {
 		if other.at != f.at {
 			break
@@ -68,7 +72,7 @@ func isDuplicateFact(f *fact, before []*fact) bool {
 
 // findOrCreateLease returns the delivery that a fact is about. If the log lacks it, it is created from the fact. A
 // claim of somebody who never had the record has none.
-func (history *leaseHistory) findOrCreateLease(f *fact) *lease {
+func (history *leaseHistory) findOrCreateLease(f *offsetEvent) *lease {
 	if l := history.findLeaseForUnmatchedAck(f); l != nil {
 		return l
 	}
@@ -93,7 +97,7 @@ func (history *leaseHistory) findOrCreateLease(f *fact) *lease {
 
 // findLease returns the known delivery that a fact is about, or nil. Counts can repeat, so the time of the delivery
 // decides if the fact has it.
-func (history *leaseHistory) findLease(f *fact) *lease {
+func (history *leaseHistory) findLease(f *offsetEvent) *lease {
 	if f.kind == kindDeadLetter {
 		return history.findLeaseForDeadLetter(f)
 	}
@@ -125,7 +129,7 @@ func (history *leaseHistory) findLease(f *fact) *lease {
 
 // findLeaseForUnmatchedAck returns the delivery for an accepted acknowledgement that has passed another proxy than the
 // delivery has, or nil. The broker applies it if its member holds the record.
-func (history *leaseHistory) findLeaseForUnmatchedAck(f *fact) *lease {
+func (history *leaseHistory) findLeaseForUnmatchedAck(f *offsetEvent) *lease {
 	if !f.hasAny(flagNotHeld) || !f.hasAny(flagNoError) {
 		return nil
 	}
@@ -140,7 +144,7 @@ func (history *leaseHistory) findLeaseForUnmatchedAck(f *fact) *lease {
 
 // findLeaseForDeadLetter returns the delivery that caused a dead letter, or else the latest. A later process may report
 // it.
-func (history *leaseHistory) findLeaseForDeadLetter(f *fact) (latest *lease) {
+func (history *leaseHistory) findLeaseForDeadLetter(f *offsetEvent) (latest *lease) {
 	for _, l := range slices.Backward(mostRecentLeases(history.leases)) {
 		if l.holder.Value().Member == f.holder.Value().Member &&
 			(f.deliveryCount == 0 || f.deliveryCount == l.deliveryCount) {

@@ -26,7 +26,7 @@ func sortIntoDeliveryOrder(leases []*lease) (byClock bool) {
 
 	streams := groupLeasesByStream(leases)
 	slices.SortStableFunc(leases, func(a, b *lease) int { return cmp.Compare(a.deliveryCount, b.deliveryCount) })
-	if isCountOrderConsistent(leases, streams) {
+	if isDeliveryCountOrderConsistent(leases, streams) {
 		return false
 	}
 
@@ -113,9 +113,9 @@ func groupLeasesByStream(leases []*lease) (streams [][]*lease) {
 	return streams
 }
 
-// isCountOrderConsistent reports whether nothing contradicts the order of the counts. A delivery that gave the record
-// back explains the next one, whatever the clocks say. Any other may be from after a reset, if it is much later.
-func isCountOrderConsistent(byCount []*lease, streams [][]*lease) bool {
+// isDeliveryCountOrderConsistent reports whether nothing contradicts the order of the counts. A delivery that gave the
+// record back explains the next one, whatever the clocks say. Any other may be from after a reset, if it is much later.
+func isDeliveryCountOrderConsistent(byCount []*lease, streams [][]*lease) bool {
 	for i, l := range byCount[:len(byCount)-1] {
 		next := byCount[i+1]
 		mayFollowReset := (!l.ended || l.state.Settled()) &&
@@ -184,15 +184,15 @@ func wasResponseOvertaken(l *lease, before []*lease) bool {
 	case l.deliveryCount == 0 || l.deliveryCount > last.deliveryCount ||
 		l.startedAt > last.changedAt.Add(micros.FromDuration(MaxResponseDelay)):
 		return false
-	case l.deliveryCount < last.deliveryCount && !hasCountSinceSettled(before[:len(before)-1], l.deliveryCount):
+	case l.deliveryCount < last.deliveryCount && !hasDeliveryCountSinceSettled(before[:len(before)-1], l.deliveryCount):
 		return true
 	}
 	isFromFormerLeader := l.broker != last.broker && l.hasAny(flagRedelivers|flagBrokerClosed)
 	return last.ackApplied && !l.ackApplied && (l.deliveryCount > 1 || isFromFormerLeader)
 }
 
-// hasCountSinceSettled reports whether one of the deliveries since the record was last settled has this count.
-func hasCountSinceSettled(leases []*lease, count int16) bool {
+// hasDeliveryCountSinceSettled reports whether one of the deliveries since the record was last settled has this count.
+func hasDeliveryCountSinceSettled(leases []*lease, count int16) bool {
 	for _, l := range slices.Backward(mostRecentLeases(leases)) {
 		if l.state.Settled() {
 			return false

@@ -15,7 +15,7 @@ type Lease struct {
 	lease lease
 	// pendingLapse is applied when the state is read. An acknowledgement is logged with its response, so one that was
 	// sent before the lease ended can still follow.
-	pendingLapse *fact
+	pendingLapse *offsetEvent
 }
 
 // LeaseStatus is what the events so far say about a delivery.
@@ -35,8 +35,8 @@ type LeaseStatus struct {
 
 // Apply applies an event to the record at an offset. The first event must name the delivery. For an acknowledgement,
 // Apply reports whether the member no longer held the record.
-func (l *Lease) Apply(e *Event, offset int64) (late bool) {
-	f, coversOffset := factFromEvent(e, offset)
+func (l *Lease) Apply(e *Event, offset int64) (ackedAfterLeaseEnd bool) {
+	f, coversOffset := offsetEventFrom(e, offset)
 	if !coversOffset {
 		return false
 	}
@@ -44,7 +44,7 @@ func (l *Lease) Apply(e *Event, offset int64) (late bool) {
 		l.lease = *newLease(&f)
 	}
 	if l.pendingLapse != nil && (f.kind == kindLapse || l.pendingLapse.at < f.at) {
-		l.lease.applyFact(l.pendingLapse)
+		l.lease.applyEvent(l.pendingLapse)
 		l.pendingLapse = nil
 	}
 
@@ -53,13 +53,13 @@ func (l *Lease) Apply(e *Event, offset int64) (late bool) {
 		l.pendingLapse = &lapse
 		return false
 	}
-	return l.lease.applyFact(&f)
+	return l.lease.applyEvent(&f)
 }
 
 func (l *Lease) withPendingLapse() lease {
 	now := l.lease
 	if l.pendingLapse != nil {
-		now.applyFact(l.pendingLapse)
+		now.applyEvent(l.pendingLapse)
 	}
 	return now
 }

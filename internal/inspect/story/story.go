@@ -98,7 +98,7 @@ func (d *Delivery) Began() time.Time {
 // them.
 func Build(offset int64, events []*Event, log Log) (stories []*Story) {
 	type subject struct{ group, topicID string }
-	found := map[subject]map[fact]*Event{}         // clients can invent any number of groups
+	found := map[subject]map[offsetEvent]*Event{}  // clients can invent any number of groups
 	unanswered := map[string]coverage.Unanswered{} // by group
 	for _, e := range slices.Concat(events, log.Unanswered) {
 		if f, ok := coverage.UnansweredFetches(&e.Event); ok {
@@ -107,10 +107,10 @@ func Build(offset int64, events []*Event, log Log) (stories []*Story) {
 	}
 
 	for _, e := range events {
-		if f, ok := factFromEvent(e, offset); ok {
+		if f, ok := offsetEventFrom(e, offset); ok {
 			key := subject{group: e.Target.Group, topicID: e.Target.TopicID}
 			if found[key] == nil {
-				found[key] = map[fact]*Event{}
+				found[key] = map[offsetEvent]*Event{}
 			}
 			found[key][f] = e
 		}
@@ -163,21 +163,21 @@ func ReportedGaps(events []*Event, sink string) (gaps []coverage.Gap) {
 }
 
 // buildDeliveries runs the state machine, and keeps what it does with each event.
-func (s *Story) buildDeliveries(events map[fact]*Event) Latest {
-	var facts []*fact
+func (s *Story) buildDeliveries(events map[offsetEvent]*Event) Latest {
+	var facts []*offsetEvent
 	for f := range events {
 		facts = append(facts, &f)
 	}
 
 	var history leaseHistory
 	deliveryByLease := map[*lease]*Delivery{}
-	history.applyFacts(facts, func(f *fact, l *lease, late bool) {
+	history.applyEvents(facts, func(f *offsetEvent, l *lease, ackedAfterLeaseEnd bool) {
 		e := events[*f]
 		if deliveryByLease[l] == nil {
 			deliveryByLease[l] = &Delivery{To: e, Lock: max(0, f.lockEnd.Sub(f.acquiredAt)).Std()}
 		}
 		if f.kind != kindAcquire {
-			deliveryByLease[l].addStep(newStep(e, s.Record.Offset, f, l, late), f, l)
+			deliveryByLease[l].addStep(newStep(e, s.Record.Offset, f, l, ackedAfterLeaseEnd), f, l)
 		}
 
 		s.Events = append(s.Events, e)
@@ -220,7 +220,7 @@ func (s *Story) buildDeliveries(events map[fact]*Event) Latest {
 }
 
 // addStep adds the step of a fact that was just applied to the delivery's lease.
-func (d *Delivery) addStep(s Step, f *fact, l *lease) {
+func (d *Delivery) addStep(s Step, f *offsetEvent, l *lease) {
 	s.Renewed = d.Renewals > 0
 	s.IsRepeatedAck = s.Late && l.ackApplied
 	d.Steps = append(d.Steps, s)
@@ -233,8 +233,14 @@ func (d *Delivery) addStep(s Step, f *fact, l *lease) {
 	}
 }
 
-func newStep(e *Event, offset int64, f *fact, l *lease, late bool) Step {
-	s := Step{Event: e, At: e.At(), DeadLetter: e.DeadLetter(offset), Late: late, Expired: f.hasAny(flagLockExpired)}
+func newStep(e *Event, offset int64, f *offsetEvent, l *lease, ackedAfterLeaseEnd bool) Step {
+	s := Step{
+		Event:      e,
+		At:         e.At(),
+		DeadLetter: e.DeadLetter(offset),
+		Late:       ackedAfterLeaseEnd,
+		Expired:    f.hasAny(flagLockExpired),
+	}
 	s.ClientAckType, s.ForwardedAckType = e.Ack.Types(offset)
 	if s.Expired && l.lockEnd > 0 && l.lockEnd < f.at { // the log notices the end only later
 		s.At = l.lockEnd.Std().UTC()

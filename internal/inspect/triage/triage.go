@@ -151,7 +151,7 @@ func Groups(r *findings.Report) []Group {
 		}
 
 		if len(g.Findings) > 0 {
-			g.summarizeFindings(r)
+			g.setStateFromMostUrgentFinding(r)
 		}
 		rows = append(rows, g)
 	}
@@ -167,8 +167,8 @@ func compareByUrgency(a, b State) int {
 	return slices.Index(statesByUrgency, a) - slices.Index(statesByUrgency, b)
 }
 
-// summarizeFindings relies on the order of a report, which has causes before their effects.
-func (g *Group) summarizeFindings(r *findings.Report) {
+// setStateFromMostUrgentFinding relies on the order of a report, which has causes before their effects.
+func (g *Group) setStateFromMostUrgentFinding(r *findings.Report) {
 	state := func(i int) State { return g.classifyFinding(&r.Findings[i], r) }
 	slices.SortStableFunc(g.Findings, func(a, b int) int { return compareByUrgency(state(a), state(b)) })
 	lead := &r.Findings[g.Findings[0]]
@@ -179,7 +179,7 @@ func (g *Group) summarizeFindings(r *findings.Report) {
 	g.Since = lead.Since
 
 	if lead.Kind == findings.Limited {
-		g.findProblemBehindLimit(r)
+		g.setProblemUnderlyingFetchLimit(r)
 	}
 
 	for _, i := range g.Findings {
@@ -204,9 +204,9 @@ func (g *Group) summarizeFindings(r *findings.Report) {
 	}
 }
 
-// findProblemBehindLimit looks back from the earliest limit, because a pause and the slow start after it are two
-// limits.
-func (g *Group) findProblemBehindLimit(r *findings.Report) {
+// setProblemUnderlyingFetchLimit looks back from the earliest limit, because a pause and the slow start after it are
+// two limits.
+func (g *Group) setProblemUnderlyingFetchLimit(r *findings.Report) {
 	const shortlyBefore = 10 * time.Minute
 	began := g.Since
 	for _, i := range g.Findings {

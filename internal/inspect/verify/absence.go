@@ -15,18 +15,18 @@ const absencePrefix = event.Prefix + `"type":"audit.control","control":{"kind":"
 // maxAbsences limits the notes about the holes of one run. An export writes at most two.
 const maxAbsences = 16
 
-// absence is a note in an export that says why the original log had no lines in a range of sequence numbers. A file
-// cannot show that partitions have expired, or which sink it is a copy of. The note is not signed. So it can add a
+// missingLinesNote is a note in an export that says why the original log had no lines in a range of sequence numbers. A
+// file cannot show that partitions have expired, or which sink it is a copy of. The note is not signed. So it can add a
 // loss, or turn a problem into a doubt, but it never makes a result ok.
-type absence struct {
+type missingLinesNote struct {
 	seqs   seqRange
 	reason string // Expired, Unsent or Missing; with a gap, Lost or Elsewhere
 	gap    *Gap
 	at     Position // where the note is, if it was read from an export
 }
 
-// absenceJSON is the JSON form of an absence.
-type absenceJSON struct {
+// missingLinesNoteJSON is the JSON form of an absence.
+type missingLinesNoteJSON struct {
 	Kind   string    `json:"kind"`
 	Reason string    `json:"reason"`
 	Of     string    `json:"of"`
@@ -39,7 +39,7 @@ type absenceJSON struct {
 }
 
 // addExportNoteForGap adds a note for a gap that an export would lack, or would seem to have for the wrong sink.
-func (v *Verifier) addExportNoteForGap(g *gap) {
+func (v *Verifier) addExportNoteForGap(g *gapEvent) {
 	if !v.overlapsPeriod(g.from, g.to) && !g.writer.scope.contains(g.line.seq) &&
 		!g.seqs.overlaps(g.affectedRun.scope) {
 		return
@@ -48,24 +48,26 @@ func (v *Verifier) addExportNoteForGap(g *gap) {
 	lineIsGone := !g.writer.hasSeq(g.line.seq)
 	guess := g.guessAffectedSink()
 	if g.writer.start.seq == 0 || !g.writer.scope.contains(g.writer.start.seq) { // the export will not know the sinks
-		guess = (&gap{writer: noRun, Gap: g.Gap}).guessAffectedSink()
+		guess = (&gapEvent{writer: noRun, Gap: g.Gap}).guessAffectedSink()
 	}
 
-	lacksLines := g.seqs.isEmpty() || !g.affectedRun.hasSeq(g.seqs.last) || len(g.affectedRun.holesIn(g.seqs)) > 0
+	lacksLines := g.seqs.isEmpty() || !g.affectedRun.hasSeq(g.seqs.last) || len(g.affectedRun.missingSeqsIn(g.seqs)) > 0
 	wouldBlameOtherSink := guess == probablyOtherSink && !g.affectedRun.hasExportedLineAfter(g.seqs)
 	wouldMiss := g.Kind == Lost && (lineIsGone || wouldBlameOtherSink)
 	wouldMistake := g.Kind == Elsewhere && !lineIsGone && lacksLines
 	if wouldMiss || wouldMistake {
 		g.affectedRun.notesToExport = append(g.affectedRun.notesToExport,
-			absence{seqs: g.seqs, reason: g.Kind, gap: &g.Gap})
+			missingLinesNote{seqs: g.seqs, reason: g.Kind, gap: &g.Gap})
 	}
 }
 
 // hasExportedLineAfter reports whether a line of the export follows the sequence numbers, so that their holes show
 // without the gap event.
-func (r *run) hasExportedLineAfter(s seqRange) bool { return s.last < min(r.last.seq, r.scope.last) }
+func (r *proxyRun) hasExportedLineAfter(s seqRange) bool {
+	return s.last < min(r.last.seq, r.scope.last)
+}
 
-// applyExportNotesToGaps sets gap.notedKind.
+// applyExportNotesToGaps sets gapEvent.notedKind.
 func (v *Verifier) applyExportNotesToGaps() {
 	for _, g := range v.gaps {
 		if kind, ok := v.gapNotes[gapKey{run: g.affectedRun, sink: g.Sink, seqs: g.seqs}]; ok && g.notedKind == "" {
@@ -76,22 +78,22 @@ func (v *Verifier) applyExportNotesToGaps() {
 
 // gapKey connects a note with its gap event.
 type gapKey struct {
-	run  *run
+	run  *proxyRun
 	sink string
 	seqs seqRange
 }
 
 // missingStartNeedsExportNote reports whether an export would seem to lack the beginning of a run. Usually a file may
 // begin late.
-func (v *Verifier) missingStartNeedsExportNote(r *run) bool {
+func (v *Verifier) missingStartNeedsExportNote(r *proxyRun) bool {
 	digestsGone := !r.hasDigests && (v.topic != nil || len(r.absenceNotes) > 0)
 	return digestsGone || v.mayAllDigestsHaveExpired(r) || (r.followsSameInstance && !r.beginsAtDigest())
 }
 
-// markRunsAfterSameInstance sets run.followsSameInstance. An export has all runs in one file, where the runs of one
-// instance look like one log.
-func (v *Verifier) markRunsAfterSameInstance() {
-	firstEnd := map[string]*run{}
+// markRunsWithEarlierRunOfSameInstance sets proxyRun.followsSameInstance. An export has all runs in one file, where the
+// runs of one instance look like one log.
+func (v *Verifier) markRunsWithEarlierRunOfSameInstance() {
+	firstEnd := map[string]*proxyRun{}
 	for _, r := range v.runs {
 		if other := firstEnd[r.instancePrefix()]; !r.scope.isEmpty() &&
 			(other == nil || r.last.writtenAt < other.last.writtenAt) {
@@ -104,8 +106,8 @@ func (v *Verifier) markRunsAfterSameInstance() {
 	}
 }
 
-// appendAbsence joins a hole with the previous one if they have the same reason.
-func appendAbsence(all []absence, a absence) []absence {
+// appendOrMergeMissingLinesNote joins a hole with the previous one if they have the same reason.
+func appendOrMergeMissingLinesNote(all []missingLinesNote, a missingLinesNote) []missingLinesNote {
 	if n := len(all); n > 0 && all[n-1].reason == a.reason {
 		all[n-1].seqs.last = a.seqs.last
 		return all
@@ -113,10 +115,10 @@ func appendAbsence(all []absence, a absence) []absence {
 	return append(all, a)
 }
 
-// encodeNote returns the note about a run.
-func (a absence) encodeNote(r *run) []byte {
-	n := absenceJSON{Kind: "absent", Reason: a.reason, Of: r.id, First: a.seqs.first, Last: a.seqs.last}
-	if g := a.gap; g != nil {
+// encodeAsControlEvent returns the note about a run.
+func (m missingLinesNote) encodeAsControlEvent(r *proxyRun) []byte {
+	n := missingLinesNoteJSON{Kind: "absent", Reason: m.reason, Of: r.id, First: m.seqs.first, Last: m.seqs.last}
+	if g := m.gap; g != nil {
 		n.Sink = g.Sink
 		n.Events = g.Events
 		n.From = g.From
@@ -126,9 +128,9 @@ func (a absence) encodeNote(r *run) []byte {
 	return fmt.Appendf(nil, `%s"type":%q,"control":%s}`, event.Prefix, event.TypeControl, control)
 }
 
-// tryAddAbsenceNote reports whether text is the note of an export, and records it if so.
-func (v *Verifier) tryAddAbsenceNote(text []byte, at Position) bool {
-	var line struct{ Control absenceJSON }
+// tryAddMissingLinesNote reports whether text is the note of an export, and records it if so.
+func (v *Verifier) tryAddMissingLinesNote(text []byte, at Position) bool {
+	var line struct{ Control missingLinesNoteJSON }
 	if !bytes.HasPrefix(text, []byte(absencePrefix)) || json.Unmarshal(text, &line) != nil {
 		return false
 	}
@@ -139,7 +141,7 @@ func (v *Verifier) tryAddAbsenceNote(text []byte, at Position) bool {
 	switch n.Reason {
 	case Expired, Unsent, Missing:
 		if len(r.absenceNotes) < maxAbsences {
-			r.absenceNotes = append(r.absenceNotes, absence{seqs: seqs, reason: n.Reason, at: at})
+			r.absenceNotes = append(r.absenceNotes, missingLinesNote{seqs: seqs, reason: n.Reason, at: at})
 		}
 	case Lost:
 		c := &event.Control{

@@ -71,13 +71,13 @@ func (l *Log) matchesSinkName(name string) bool {
 }
 
 // listsThisLogAsSink reports whether the run's start event says that it has written this very log.
-func (r *run) listsThisLogAsSink() bool {
+func (r *proxyRun) listsThisLogAsSink() bool {
 	return r.lineCount > 0 && slices.ContainsFunc(r.sinks, r.containingLog().matchesSinkName)
 }
 
 // mayBeStdoutCapture reports whether this log can be the run's standard output. Nobody can read that back, so the next
 // run writes again what was on its way when the process ended.
-func (r *run) mayBeStdoutCapture() bool {
+func (r *proxyRun) mayBeStdoutCapture() bool {
 	return !r.listsThisLogAsSink() && slices.ContainsFunc(r.sinks, func(sink string) bool {
 		return !strings.Contains(sink, ":")
 	})
@@ -86,7 +86,7 @@ func (r *run) mayBeStdoutCapture() bool {
 // reportedPredecessorEnd returns what a run says about the end of the run before it. isThisLog is true if the statement
 // is about the log under verification. A new file and a dump of standard output have no entry of their own in the start
 // event. Then the other sinks or a digest name the run.
-func (r *run) reportedPredecessorEnd() (end event.Previous, isThisLog bool) {
+func (r *proxyRun) reportedPredecessorEnd() (end event.Previous, isThisLog bool) {
 	var owns, others []event.Previous
 	torn := false
 	for _, p := range r.previous {
@@ -122,7 +122,7 @@ func (r *run) reportedPredecessorEnd() (end event.Previous, isThisLog bool) {
 }
 
 // linkToPredecessor connects a run with the one that its start event names.
-func (v *Verifier) linkToPredecessor(r *run) {
+func (v *Verifier) linkToPredecessor(r *proxyRun) {
 	if r.start.seq == 0 {
 		return
 	}
@@ -148,11 +148,11 @@ func (v *Verifier) linkToPredecessor(r *run) {
 	}
 }
 
-// linkOlderRunsInFiles sets run.older. Rotation removes the oldest file first. So if a log has one writer at a time,
-// and has lines of an older run, no line of a later run can have expired.
+// linkOlderRunsInFiles sets proxyRun.older. Rotation removes the oldest file first. So if a log has one writer at a
+// time, and has lines of an older run, no line of a later run can have expired.
 func (v *Verifier) linkOlderRunsInFiles() {
 	for _, runs := range v.runsByWriter() {
-		slices.SortStableFunc(runs, func(a, b *run) int {
+		slices.SortStableFunc(runs, func(a, b *proxyRun) int {
 			return cmp.Or(cmp.Compare(a.first.writtenAt, b.first.writtenAt),
 				cmp.Compare(a.last.writtenAt, b.last.writtenAt))
 		})
@@ -180,8 +180,8 @@ type logWriter struct {
 
 // runsByWriter groups the runs outside topics. A log collector mixes the standard output of many instances, so there
 // each instance has a group of its own.
-func (v *Verifier) runsByWriter() map[logWriter][]*run {
-	runs := slices.DeleteFunc(slices.Clone(v.runs), func(r *run) bool {
+func (v *Verifier) runsByWriter() map[logWriter][]*proxyRun {
+	runs := slices.DeleteFunc(slices.Clone(v.runs), func(r *proxyRun) bool {
 		return r.lineCount == 0 || r.containingLog().Topic
 	})
 	hasStdout := map[*Log]bool{}
@@ -192,7 +192,7 @@ func (v *Verifier) runsByWriter() map[logWriter][]*run {
 		isSink[r.containingLog()] = isSink[r.containingLog()] || r.listsThisLogAsSink()
 	}
 
-	groups := map[logWriter][]*run{}
+	groups := map[logWriter][]*proxyRun{}
 	for _, r := range runs {
 		w := logWriter{log: r.containingLog()}
 		if hasStdout[w.log] && !isSink[w.log] {

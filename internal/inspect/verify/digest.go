@@ -14,10 +14,10 @@ import (
 
 // digestBlock is a digest with the sequence numbers that it covers.
 type digestBlock struct {
-	coveredRun *run
+	coveredRun *proxyRun
 	covers     seqRange
-	writer     *run    // after a crash, it is the next run
-	line       lineRef // the line that has the digest
+	writer     *proxyRun // after a crash, it is the next run
+	line       lineRef   // the line that has the digest
 
 	digest       *auditdigest.Digest // nil once its lines are checked
 	trusted      bool                // it has a valid signature, or none is required
@@ -30,7 +30,7 @@ type digestBlock struct {
 func (b *digestBlock) isReadyToVerify() bool { return b.missingLines == 0 && b.writer == b.coveredRun }
 
 // sortAndDedupeBlocks puts the blocks of a run in order, and removes those whose lines another covers too.
-func (r *run) sortAndDedupeBlocks() {
+func (r *proxyRun) sortAndDedupeBlocks() {
 	slices.SortStableFunc(r.blocks, func(a, b *digestBlock) int {
 		return cmp.Or(cmp.Compare(a.covers.first, b.covers.first), cmp.Compare(b.covers.last, a.covers.last))
 	})
@@ -156,7 +156,7 @@ func (v *Verifier) addConflictingLine(l *line) {
 
 // verifyDigestBlock checks the lines of a digest. If some are absent, the others can only be compared with the short
 // checks, and do not count as verified.
-func (v *Verifier) verifyDigestBlock(r *run, b *digestBlock) {
+func (v *Verifier) verifyDigestBlock(r *proxyRun, b *digestBlock) {
 	d := b.digest
 	b.digest = nil
 	lines := v.pending.takeRange(r, b.covers)
@@ -200,7 +200,7 @@ func (v *Verifier) verifyDigestBlock(r *run, b *digestBlock) {
 
 // verifyIncompleteBlocks checks the digests that still lack lines, and the conflicting lines that no digest has
 // checked.
-func (v *Verifier) verifyIncompleteBlocks(r *run) {
+func (v *Verifier) verifyIncompleteBlocks(r *proxyRun) {
 	for _, b := range r.blocks {
 		if b.digest != nil {
 			v.verifyDigestBlock(r, b)
@@ -213,7 +213,7 @@ func (v *Verifier) verifyIncompleteBlocks(r *run) {
 }
 
 // checkDigestCoverage finds lines that should have a digest, and counts the others that are not verified.
-func (v *Verifier) checkDigestCoverage(r *run) {
+func (v *Verifier) checkDigestCoverage(r *proxyRun) {
 	if r.scope.isEmpty() {
 		return
 	}
@@ -264,7 +264,7 @@ func (v *Verifier) checkDigestCoverage(r *run) {
 }
 
 // describeUnverifiedLines begins the text of a doubt about some lines of a run.
-func describeUnverifiedLines(r *run, lines int64) string {
+func describeUnverifiedLines(r *proxyRun, lines int64) string {
 	if lines == 1 {
 		return fmt.Sprintf("1 line of %s is not verified", r.id)
 	}
@@ -273,7 +273,7 @@ func describeUnverifiedLines(r *run, lines int64) string {
 
 // mayAllDigestsHaveExpired reports whether expiry can have left a run of a file with only the lines after its latest
 // digest.
-func (v *Verifier) mayAllDigestsHaveExpired(r *run) bool {
+func (v *Verifier) mayAllDigestsHaveExpired(r *proxyRun) bool {
 	hasDigestStartOrStop := r.hasDigests || r.start.seq > 0 || r.stop.seq > 0
 	if v.topic != nil || hasDigestStartOrStop || !r.mayStartHaveExpired() {
 		return false
@@ -283,12 +283,12 @@ func (v *Verifier) mayAllDigestsHaveExpired(r *run) bool {
 
 // reportLinesWithoutDigest finds a line between two digests that neither covers. The digests of a run leave no number
 // out, so that has a reason only if the digest's own line is absent.
-func (v *Verifier) reportLinesWithoutDigest(r *run) {
+func (v *Verifier) reportLinesWithoutDigest(r *proxyRun) {
 	next := r.first.seq
 	for _, b := range r.blocks {
 		uncovered := seqRange{first: next, last: b.covers.first - 1}.intersect(r.scope)
 		next = max(next, b.covers.last+1)
-		if uncovered.isEmpty() || len(r.holesIn(seqRange{first: uncovered.first, last: b.covers.first})) > 0 {
+		if uncovered.isEmpty() || len(r.missingSeqsIn(seqRange{first: uncovered.first, last: b.covers.first})) > 0 {
 			continue
 		}
 		at := lineRef{seq: uncovered.first, at: b.line.at}

@@ -23,7 +23,7 @@ const maxBufferedBytes = 16 << 20
 type exporter struct {
 	verifier *Verifier
 	out      *bufio.Writer
-	runs     map[*run]*exportedRun
+	runs     map[*proxyRun]*exportedRun
 	written  int64 // lines
 
 	bufferedBytes int
@@ -49,7 +49,7 @@ type bufferedLine struct {
 // It leaves out repeated lines, torn lines and other text. It keeps lines that were changed or are in conflict, so that
 // the copy does not look better than the log.
 func (v *Verifier) Export(ctx context.Context, source Source, w io.Writer) (lines int64, err error) {
-	e := &exporter{verifier: v, out: bufio.NewWriterSize(w, 256<<10), runs: map[*run]*exportedRun{}}
+	e := &exporter{verifier: v, out: bufio.NewWriterSize(w, 256<<10), runs: map[*proxyRun]*exportedRun{}}
 	defer func() {
 		if e.spill != nil {
 			closeAndRemoveTempFile(e.spill)
@@ -61,7 +61,7 @@ func (v *Verifier) Export(ctx context.Context, source Source, w io.Writer) (line
 			e.runs[r] = &exportedRun{nextSeq: r.nextPresentSeq(r.scope.first), buffered: map[uint64][]bufferedLine{}}
 		}
 		for _, a := range r.notesToExport {
-			if err := e.writeLine(a.encodeNote(r)); err != nil {
+			if err := e.writeLine(a.encodeAsControlEvent(r)); err != nil {
 				return 0, err
 			}
 		}
@@ -79,8 +79,8 @@ func (v *Verifier) Export(ctx context.Context, source Source, w io.Writer) (line
 }
 
 // nextPresentSeq returns the lowest number from seq on that is no hole.
-func (r *run) nextPresentSeq(seq uint64) uint64 {
-	for _, hole := range r.holesIn(seqRange{first: seq, last: seq}) {
+func (r *proxyRun) nextPresentSeq(seq uint64) uint64 {
+	for _, hole := range r.missingSeqsIn(seqRange{first: seq, last: seq}) {
 		return hole.last + 1
 	}
 	return seq
@@ -122,7 +122,7 @@ func (e *exporter) writeOrBufferLine(text []byte, at Position) error {
 }
 
 // flushConsecutiveLines moves past the line exported.nextSeq, and writes the buffered lines that have waited for it.
-func (e *exporter) flushConsecutiveLines(r *run, exported *exportedRun) error {
+func (e *exporter) flushConsecutiveLines(r *proxyRun, exported *exportedRun) error {
 	for {
 		if err := e.writeBufferedLines(exported, exported.nextSeq); err != nil {
 			return err

@@ -10,21 +10,21 @@ import (
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
-// gap is a control event of the kind "gap" or "missed", in which a proxy admits that events were lost.
-type gap struct {
-	writer      *run
+// gapEvent is a control event of the kind "gap" or "missed", in which a proxy admits that events were lost.
+type gapEvent struct {
+	writer      *proxyRun
 	line        lineRef
-	affectedRun *run     // whose events are lost
-	seqs        seqRange // empty if the events never had numbers
+	affectedRun *proxyRun // whose events are lost
+	seqs        seqRange  // empty if the events never had numbers
 	from, to    unixMicros
 	fromIndex   bool
 	notedKind   string // Lost or Elsewhere, if an export says which
 	Gap
 }
 
-func (v *Verifier) addGap(writer *run, at lineRef, e *event.Event) *gap {
+func (v *Verifier) addGap(writer *proxyRun, at lineRef, e *event.Event) *gapEvent {
 	c := e.Control
-	g := &gap{
+	g := &gapEvent{
 		writer:      writer,
 		line:        at,
 		affectedRun: v.getOrAddRun(cmp.Or(e.RecoveredFrom, writer.id)),
@@ -72,7 +72,7 @@ const (
 	probablyOtherSink
 )
 
-func (g *gap) attributeToSink() sinkAttribution {
+func (g *gapEvent) attributeToSink() sinkAttribution {
 	log := g.line.at.In.Log
 	// Only a file sink rotates under the name that its gap would have. That helps if the start of the run has expired.
 	rotatedFile := log.Rotated && g.writer.start.seq == 0 && g.Sink != "stdout"
@@ -89,7 +89,7 @@ func (g *gap) attributeToSink() sinkAttribution {
 }
 
 // guessAffectedSink returns what a gap concerns in a file that does not say which sink it is.
-func (g *gap) guessAffectedSink() sinkAttribution {
+func (g *gapEvent) guessAffectedSink() sinkAttribution {
 	if len(g.writer.sinks) == 1 || !strings.Contains(g.Sink, ":") {
 		return probablyThisSink
 	}
@@ -98,13 +98,13 @@ func (g *gap) guessAffectedSink() sinkAttribution {
 
 // provesSeqsBelongInLog reports whether this log should have all lines up to the last one of the gap. At a crash, each
 // sink has reached a different line, and gets the events of the later ones again.
-func (g *gap) provesSeqsBelongInLog() bool {
+func (g *gapEvent) provesSeqsBelongInLog() bool {
 	return !g.seqs.isEmpty() && (g.attributeToSink() == thisSink || g.attributeToSink() == probablyThisSink)
 }
 
-// classifyGaps sets the kind of each gap, and run.lost.
-func (v *Verifier) classifyGaps(gaps []*gap) {
-	var unsure, noted []*gap
+// classifyGaps sets the kind of each gap, and proxyRun.lost.
+func (v *Verifier) classifyGaps(gaps []*gapEvent) {
+	var unsure, noted []*gapEvent
 	for _, g := range gaps {
 		g.Kind = Elsewhere
 		switch concern := g.attributeToSink(); {
@@ -117,33 +117,33 @@ func (v *Verifier) classifyGaps(gaps []*gap) {
 			noted = append(noted, g)
 		case concern == probablyOtherSink:
 			unsure = append(unsure, g)
-		case len(g.affectedRun.holesIn(g.seqs)) > 0:
+		case len(g.affectedRun.missingSeqsIn(g.seqs)) > 0:
 			markGapAsLoss(g)
 		case concern == thisSink || len(g.writer.sinks) == 1:
 			g.Kind = Arrived
 		}
 	}
 
-	v.markAsLossIfExplainingHoles(unsure)
-	v.markAsLossIfExplainingHoles(noted)
+	v.markAsLossIfExplainingMissingSeqs(unsure)
+	v.markAsLossIfExplainingMissingSeqs(noted)
 }
 
 // markGapAsLoss counts a gap as a loss of this log.
-func markGapAsLoss(g *gap) {
+func markGapAsLoss(g *gapEvent) {
 	g.Kind = Lost
 	g.affectedRun.lost = append(g.affectedRun.lost, g.seqs)
 }
 
-// markAsLossIfExplainingHoles takes gaps that are probably about another sink. They are about this log after all if no
-// loss so far explains their holes.
-func (v *Verifier) markAsLossIfExplainingHoles(unsure []*gap) {
-	unexplained := map[*run]*seqRanges{}
+// markAsLossIfExplainingMissingSeqs takes gaps that are probably about another sink. They are about this log after all
+// if no loss so far explains their holes.
+func (v *Verifier) markAsLossIfExplainingMissingSeqs(unsure []*gapEvent) {
+	unexplained := map[*proxyRun]*seqRanges{}
 	for _, g := range unsure {
 		if unexplained[g.affectedRun] == nil {
-			unexplained[g.affectedRun] = new(g.affectedRun.holesWithoutGapEvent())
+			unexplained[g.affectedRun] = new(g.affectedRun.missingSeqsWithoutGapEvent())
 		}
 		explains := slices.ContainsFunc(unexplained[g.affectedRun].overlappingRanges(g.seqs), func(hole seqRange) bool {
-			return g.notedKind != Elsewhere || v.reasonForHole(g.affectedRun, hole) == Missing
+			return g.notedKind != Elsewhere || v.reasonForMissingSeqs(g.affectedRun, hole) == Missing
 		})
 		if explains {
 			markGapAsLoss(g)
@@ -153,7 +153,7 @@ func (v *Verifier) markAsLossIfExplainingHoles(unsure []*gap) {
 
 // isLastSeqUnaccountedFor reports whether the last line that a gap counts is absent, and no loss of this log accounts
 // for that.
-func (g *gap) isLastSeqUnaccountedFor() bool {
+func (g *gapEvent) isLastSeqUnaccountedFor() bool {
 	last := g.seqs.last
 	return !g.affectedRun.hasSeq(last) && !slices.ContainsFunc(g.affectedRun.lost, func(s seqRange) bool {
 		return s.contains(last)
@@ -161,9 +161,9 @@ func (g *gap) isLastSeqUnaccountedFor() bool {
 }
 
 // distinctGaps returns each loss once. The index repeats gap events, and so can the run after a crash.
-func (v *Verifier) distinctGaps() (gaps []*gap) {
+func (v *Verifier) distinctGaps() (gaps []*gapEvent) {
 	type identity struct {
-		run      *run
+		run      *proxyRun
 		sink     string
 		first    uint64
 		from, to unixMicros // only if the events never had numbers
@@ -183,7 +183,7 @@ func (v *Verifier) distinctGaps() (gaps []*gap) {
 
 		i, repeated := seen[id]
 		// Without numbers, two lines of one run are two losses, however alike they are.
-		if repeated && g.seqs.isEmpty() && gaps[i].isOtherLineOfSameWriter(g) {
+		if repeated && g.seqs.isEmpty() && gaps[i].isDistinctEventFromSameRun(g) {
 			repeated = false
 		}
 
@@ -199,7 +199,7 @@ func (v *Verifier) distinctGaps() (gaps []*gap) {
 	return gaps
 }
 
-func (g *gap) isOtherLineOfSameWriter(other *gap) bool {
+func (g *gapEvent) isDistinctEventFromSameRun(other *gapEvent) bool {
 	return g.writer == other.writer && g.line.seq != other.line.seq && g.line.seq != 0
 }
 
@@ -242,10 +242,10 @@ func (v *Verifier) classifyAndReportGaps() {
 	}
 }
 
-func (v *Verifier) reportLoss(g *gap) {
+func (v *Verifier) reportLoss(g *gapEvent) {
 	r := g.affectedRun
 	text := fmt.Sprintf("a gap event says that the sink %s lost %d events of %s (%s)", g.Sink, g.Events, r.id, g.Reason)
-	holes := r.holesIn(g.seqs)
+	holes := r.missingSeqsIn(g.seqs)
 	absent := uint64(0)
 	for _, hole := range holes {
 		absent += hole.intersect(g.seqs).size()
@@ -268,8 +268,8 @@ func (v *Verifier) reportLoss(g *gap) {
 
 	// The numbers of a gap only enclose its lines, so somebody can remove one more among them. A proxy tries to keep
 	// lost lines out of the digests of others. So the places where that has not worked are the ones to look at.
-	for _, b := range r.blocks[max(r.countBlocksUpTo(g.seqs.first)-1, 0):r.countBlocksUpTo(g.seqs.last)] {
-		inside := r.holesIn(b.covers.intersect(g.seqs))
+	for _, b := range r.blocks[max(r.countDigestBlocksUpTo(g.seqs.first)-1, 0):r.countDigestBlocksUpTo(g.seqs.last)] {
+		inside := r.missingSeqsIn(b.covers.intersect(g.seqs))
 		if len(inside) > 0 && uint64(b.missingLines) < b.covers.size() && !b.holeReported {
 			b.holeReported = true
 			v.reportHole(r, inside[0].intersect(b.covers), Lost, ", among the numbers of a gap event")
@@ -277,8 +277,8 @@ func (v *Verifier) reportLoss(g *gap) {
 	}
 }
 
-// holesWithoutGapEvent returns the parts of the holes that no gap event accounts for.
-func (r *run) holesWithoutGapEvent() (rest seqRanges) {
+// missingSeqsWithoutGapEvent returns the parts of the holes that no gap event accounts for.
+func (r *proxyRun) missingSeqsWithoutGapEvent() (rest seqRanges) {
 	lost := slices.DeleteFunc(slices.Clone(r.lost), seqRange.isEmpty)
 	slices.SortFunc(lost, func(a, b seqRange) int { return cmp.Compare(a.first, b.first) })
 	for i := 1; i < len(lost); i++ { // so that the ends are in order too

@@ -10,9 +10,9 @@ import (
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
-// reasonForHole returns why numbers that no gap event accounts for are absent. This is the rule of the package: each
-// case but the last names its evidence.
-func (v *Verifier) reasonForHole(r *run, hole seqRange) string {
+// reasonForMissingSeqs returns why numbers that no gap event accounts for are absent. This is the rule of the package:
+// each case but the last names its evidence.
+func (v *Verifier) reasonForMissingSeqs(r *proxyRun, hole seqRange) string {
 	for _, a := range r.absenceNotes {
 		if a.seqs.contains(hole.first) && a.seqs.contains(hole.last) {
 			return a.reason // the export found this in the topic
@@ -21,7 +21,7 @@ func (v *Verifier) reasonForHole(r *run, hole seqRange) string {
 
 	if v.topic != nil {
 		// Partitions have lost records from their starts, and the lines were written before the oldest that are left.
-		lineBefore := r.holesIn(hole)[0].first - 1
+		lineBefore := r.missingSeqsIn(hole)[0].first - 1
 		oldEnough := lineBefore <= r.expiredTo
 		if lineBefore == 0 {
 			oldEnough = v.topic.mayHaveExpired(r.index.startStoredAt)
@@ -51,12 +51,12 @@ func (v *Verifier) reasonForHole(r *run, hole seqRange) string {
 
 // diedBeforeWriting reports whether a run has ended without a stop, and nothing shows that these lines had left its
 // memory.
-func (r *run) diedBeforeWriting(hole seqRange) bool {
+func (r *proxyRun) diedBeforeWriting(hole seqRange) bool {
 	return r.stop.seq == 0 && hole.first > max(r.last.seq, r.writtenTo)
 }
 
 // wasCutOffAfter reports whether the next run has found a file that ended with this line, and without a stop.
-func (r *run) wasCutOffAfter(seq uint64) bool {
+func (r *proxyRun) wasCutOffAfter(seq uint64) bool {
 	return r.successor != nil && slices.ContainsFunc(r.successor.previous, func(p event.Previous) bool {
 		isCutOffFile := p.Ended == event.CutOff && strings.HasPrefix(p.Sink, "file:")
 		return p.Stream == r.id && p.Seq == seq && isCutOffFile
@@ -64,7 +64,7 @@ func (r *run) wasCutOffAfter(seq uint64) bool {
 }
 
 // mayStartHaveExpired reports whether nothing in the files shows that the beginning of a run should be there.
-func (r *run) mayStartHaveExpired() bool {
+func (r *proxyRun) mayStartHaveExpired() bool {
 	if r.firstTorn > 0 && r.firstTorn < r.first.seq {
 		return false
 	}
@@ -76,18 +76,18 @@ func (r *run) mayStartHaveExpired() bool {
 }
 
 // beginsAtDigest reports whether the first line is a digest, and the next digest verifies all lines from there on.
-func (r *run) beginsAtDigest() bool {
-	n := r.countBlocksUpTo(r.first.seq)
+func (r *proxyRun) beginsAtDigest() bool {
+	n := r.countDigestBlocksUpTo(r.first.seq)
 	return n > 0 && r.blocks[n-1].covers.first == r.first.seq && r.isVerified(r.first.seq)
 }
 
 // classifyAndReportHoles finds the reason for each absent sequence number of a run, and reports it as a problem or a
 // doubt.
-func (v *Verifier) classifyAndReportHoles(r *run) {
+func (v *Verifier) classifyAndReportHoles(r *proxyRun) {
 	var expired, unsent uint64
-	var excused []absence
-	for _, hole := range r.holesWithoutGapEvent() {
-		reason := v.reasonForHole(r, hole)
+	var excused []missingLinesNote
+	for _, hole := range r.missingSeqsWithoutGapEvent() {
+		reason := v.reasonForMissingSeqs(r, hole)
 		switch reason {
 		case Missing:
 			v.reportHole(r, hole, Missing, "")
@@ -98,7 +98,7 @@ func (v *Verifier) classifyAndReportHoles(r *run) {
 		}
 
 		if hole.overlaps(r.scope) && (hole.first > 1 || v.missingStartNeedsExportNote(r)) {
-			excused = appendAbsence(excused, absence{seqs: hole, reason: reason})
+			excused = appendOrMergeMissingLinesNote(excused, missingLinesNote{seqs: hole, reason: reason})
 		}
 
 		filesWithoutSince := v.topic == nil && v.since == earliest
@@ -138,7 +138,7 @@ func (v *Verifier) classifyAndReportHoles(r *run) {
 	}
 }
 
-func (v *Verifier) reportHole(r *run, hole seqRange, kind, remark string) {
+func (v *Verifier) reportHole(r *proxyRun, hole seqRange, kind, remark string) {
 	if hole.overlaps(r.scope) {
 		hole.first = max(hole.first, r.scope.first)
 	}
@@ -161,7 +161,7 @@ func (v *Verifier) reportHole(r *run, hole seqRange, kind, remark string) {
 }
 
 // checkPredecessorRun compares what a start event says about the run before it with that run.
-func (v *Verifier) checkPredecessorRun(r *run) {
+func (v *Verifier) checkPredecessorRun(r *proxyRun) {
 	before := r.predecessor
 	if before == nil || r.start.writtenAt < v.since {
 		return
@@ -210,7 +210,7 @@ func (v *Verifier) checkPredecessorRun(r *run) {
 	expiryIsPossible := v.topic == nil || v.topic.expired > 0
 	if exportHasRestart && !before.index.wasAliveInPeriod(v) && expiryIsPossible {
 		end, _ := r.reportedPredecessorEnd()
-		before.notesToExport = append(before.notesToExport, absence{
+		before.notesToExport = append(before.notesToExport, missingLinesNote{
 			seqs:   seqRange{first: 1, last: end.Seq},
 			reason: Expired,
 		})
@@ -219,7 +219,7 @@ func (v *Verifier) checkPredecessorRun(r *run) {
 
 // reportUnknownPredecessorEnd adds a doubt about the time before a run that could not tell what its predecessor did
 // last.
-func (v *Verifier) reportUnknownPredecessorEnd(r *run) {
+func (v *Verifier) reportUnknownPredecessorEnd(r *proxyRun) {
 	before := v.byID[r.unknownEnd]
 	endedWithoutStop := before != nil && before.lineCount != 0 && before.stop.seq == 0
 	if !endedWithoutStop || !v.overlapsPeriod(before.last.writtenAt, r.start.writtenAt) {
@@ -231,7 +231,7 @@ func (v *Verifier) reportUnknownPredecessorEnd(r *run) {
 }
 
 // checkRunEnd looks at what follows the last line of a run.
-func (v *Verifier) checkRunEnd(r *run) {
+func (v *Verifier) checkRunEnd(r *proxyRun) {
 	if r.stop.seq > 0 {
 		allowed := r.stop.seq
 		for _, g := range r.writtenGaps { // a sink that recovers at the last moment gets its gap event after the stop
@@ -270,6 +270,6 @@ func (v *Verifier) checkRunEnd(r *run) {
 }
 
 // isLastDigestFromLaterRun reports whether a later run has written the last digest, as it does after a crash.
-func (r *run) isLastDigestFromLaterRun() bool {
+func (r *proxyRun) isLastDigestFromLaterRun() bool {
 	return len(r.blocks) > 0 && r.blocks[len(r.blocks)-1].writer != r
 }

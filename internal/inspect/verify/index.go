@@ -81,7 +81,7 @@ func (v *Verifier) addIndexEntry(e audittopic.Entry, at Position, stored time.Ti
 
 // addIndexedControlEvent takes the copy of a control event. A proxy writes it once the topic has the line and all
 // earlier ones.
-func (v *Verifier) addIndexedControlEvent(r *run, text []byte, at Position, stored unixMicros) (ok bool) {
+func (v *Verifier) addIndexedControlEvent(r *proxyRun, text []byte, at Position, stored unixMicros) (ok bool) {
 	l := line{Line: auditline.Scan(text), at: at}
 	e, err := event.Parse(text)
 	isControlOfRun := err == nil && e.Control != nil && e.Stream.ID == r.id
@@ -107,7 +107,7 @@ func (v *Verifier) addIndexedControlEvent(r *run, text []byte, at Position, stor
 
 // reportRunWithoutLines reports a run of which the log has no line, although the index names it. An export passes that
 // on in a note.
-func (v *Verifier) reportRunWithoutLines(r *run) {
+func (v *Verifier) reportRunWithoutLines(r *proxyRun) {
 	at := lineRef{seq: 1, at: r.index.at}
 	reason := ""
 	switch {
@@ -125,7 +125,7 @@ func (v *Verifier) reportRunWithoutLines(r *run) {
 		return
 	}
 
-	r.notesToExport = append(r.notesToExport, absence{
+	r.notesToExport = append(r.notesToExport, missingLinesNote{
 		seqs:   seqRange{first: 1, last: max(r.highestAssigned.seq, 1)},
 		reason: reason,
 	})

@@ -46,7 +46,7 @@ func (t *lineTally) positionRange() seqRange {
 
 // tornLine is the start of a line. A crash or a full disk can leave one, and so can a write that is still going on.
 type tornLine struct {
-	run *run // nil if the line ends before its number
+	run *proxyRun // nil if the line ends before its number
 	lineRef
 	next neighbor
 }
@@ -72,7 +72,7 @@ func (v *Verifier) addNonEventLine(l *line) {
 	switch {
 	case len(bytes.TrimSpace(l.text)) == 0 && v.topic == nil:
 		return
-	case v.topic == nil && v.tryAddAbsenceNote(l.text, l.at):
+	case v.topic == nil && v.tryAddMissingLinesNote(l.text, l.at):
 		return
 	case isTruncatedEvent(l.text) && len(v.torn)+len(t.torn) < maxTorn:
 		torn := tornLine{lineRef: lineRef{seq: l.Seq, at: l.at, writtenAt: l.at.In.previous.writtenAt}}

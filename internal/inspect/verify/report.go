@@ -131,7 +131,7 @@ type Run struct {
 // finding is a problem or a doubt.
 type finding struct {
 	kind string
-	run  *run // may be nil
+	run  *proxyRun // may be nil
 	lineRef
 	text    string
 	isDoubt bool
@@ -148,7 +148,7 @@ func (v *Verifier) addFinding(f *finding) {
 }
 
 // reportProblem records what is wrong with a line. Whether it concerns the period is known only at the end.
-func (v *Verifier) reportProblem(kind string, r *run, at lineRef, format string, args ...any) {
+func (v *Verifier) reportProblem(kind string, r *proxyRun, at lineRef, format string, args ...any) {
 	if len(v.findings) >= maxFindings {
 		const kinds = 7
 		for _, f := range r.problems[max(len(r.problems)-kinds, 0):] {
@@ -166,7 +166,7 @@ func (v *Verifier) reportProblem(kind string, r *run, at lineRef, format string,
 }
 
 // reportDoubt records what the evidence leaves open about the period.
-func (v *Verifier) reportDoubt(kind string, r *run, at lineRef, format string, args ...any) {
+func (v *Verifier) reportDoubt(kind string, r *proxyRun, at lineRef, format string, args ...any) {
 	v.addFinding(&finding{kind: kind, run: r, lineRef: at, text: fmt.Sprintf(format, args...), isDoubt: true})
 }
 
@@ -174,16 +174,18 @@ func (v *Verifier) reportDoubt(kind string, r *run, at lineRef, format string, a
 func (f *finding) concernsPeriod() bool { return f.seqs.isEmpty() || f.seqs.overlaps(f.run.scope) }
 
 // hasProblem reports whether a problem of the run concerns the period.
-func (r *run) hasProblem() bool { return slices.ContainsFunc(r.problems, (*finding).concernsPeriod) }
+func (r *proxyRun) hasProblem() bool {
+	return slices.ContainsFunc(r.problems, (*finding).concernsPeriod)
+}
 
 // compareRunsByStart orders runs by their first lines. nil and runs without lines come first.
-func compareRunsByStart(a, b *run) int {
+func compareRunsByStart(a, b *proxyRun) int {
 	a = cmp.Or(a, noRun)
 	b = cmp.Or(b, noRun)
 	return cmp.Or(cmp.Compare(a.first.writtenAt, b.first.writtenAt), cmp.Compare(a.id, b.id))
 }
 
-var noRun = new(run)
+var noRun = new(proxyRun)
 
 func (v *Verifier) buildReport() Report {
 	report := v.counts.Report
@@ -210,7 +212,9 @@ func (v *Verifier) buildReport() Report {
 
 	v.addRunsToReport(&report)
 	topicHadOlderRecords := v.topic != nil && (!v.topic.readFromStart || v.topic.expired > 0)
-	report.HasLines = slices.ContainsFunc(v.runs, func(r *run) bool { return r.lineCount > 0 }) || topicHadOlderRecords
+	report.HasLines = slices.ContainsFunc(v.runs, func(r *proxyRun) bool {
+		return r.lineCount > 0
+	}) || topicHadOlderRecords
 	if report.HasLines && len(report.Runs) == 0 {
 		v.reportDoubt(Empty, nil, lineRef{},
 			"the log has no event in the period, and no run with events on both sides of it: no proxy ran, or all were idle, or the events have expired or were removed")
@@ -264,7 +268,7 @@ func (r *Report) addDoubt(p Problem) {
 
 func (v *Verifier) addRunsToReport(report *Report) {
 	report.Runs = []Run{}
-	if !slices.ContainsFunc(v.runs, func(r *run) bool { return !r.scope.isEmpty() }) {
+	if !slices.ContainsFunc(v.runs, func(r *proxyRun) bool { return !r.scope.isEmpty() }) {
 		return // runs that may merely have been idle are no evidence about the period
 	}
 

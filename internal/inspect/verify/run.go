@@ -57,19 +57,19 @@ type lineRef struct {
 
 // neighbor is the audit event before or after other texts.
 type neighbor struct {
-	run *run // nil at the ends of an input
+	run *proxyRun // nil at the ends of an input
 	lineRef
 }
 
-// run is what is known about one process of a proxy, from the lines of its stream and from other evidence.
-type run struct {
+// proxyRun is what is known about one process of a proxy, from the lines of its stream and from other evidence.
+type proxyRun struct {
 	id string
 	seqSet
 
 	// Set by updateRunBounds, for each line.
 	first, last             lineRef
 	lastRead                lineRef    // the line that was read last
-	follows                 *run       // the run of the line before first, in an ordered input
+	follows                 *proxyRun  // the run of the line before first, in an ordered input
 	lastSeqBeforePeriod     uint64     // the highest line that was written before the period
 	seqsInPeriod            seqRange   // the lines that happened or were written in the period
 	firstSeqAfterPeriod     uint64     // the lowest line that was written after the period
@@ -82,9 +82,9 @@ type run struct {
 	start, stop      lineRef
 	sinks            []string
 	previous         []event.Previous
-	unknownEnd       string // the run before it, if its journal cannot vouch for how that ended
-	announcesDigests bool   // the start event says that there are digests
-	writtenGaps      []*gap // the gap events in its stream
+	unknownEnd       string      // the run before it, if its journal cannot vouch for how that ended
+	announcesDigests bool        // the start event says that there are digests
+	writtenGaps      []*gapEvent // the gap events in its stream
 
 	// Set by digests.
 	blocks           []*digestBlock // the digests that cover its lines
@@ -97,58 +97,59 @@ type run struct {
 	conflictingLines map[uint64]pendingLine // lines that reuse a sequence number, until a digest shows which is right
 
 	// Set by other evidence.
-	gapsAbout []*gap // the gap events that count its lost events
+	gapsAbout []*gapEvent // the gap events that count its lost events
 	index     indexFacts
 	// the highest sequence number that the run is known to have assigned, and the line that says so
 	highestAssigned lineRef
-	writtenTo       uint64    // the highest sequence number that other evidence than a gap event shows
-	sentTo          uint64    // all lines up to this one were sent to the topic
-	firstTorn       uint64    // the lowest number of a line that is cut off
-	absenceNotes    []absence // read from an export
+	writtenTo       uint64             // the highest sequence number that other evidence than a gap event shows
+	sentTo          uint64             // all lines up to this one were sent to the topic
+	firstTorn       uint64             // the lowest number of a line that is cut off
+	absenceNotes    []missingLinesNote // read from an export
 
-	// Set by computeHolesAndScopes.
-	predecessor, successor *run // by the start event of the later one
-	older                  *run // the run before it in a file that has one writer at a time
+	// Set by computeMissingSeqsAndRangesToVerify.
+	predecessor, successor *proxyRun // by the start event of the later one
+	older                  *proxyRun // the run before it in a file that has one writer at a time
 	holes                  seqRanges
 	core, scope            seqRange // see the diagram in scope.go
 
 	// Set while it is checked.
-	followsSameInstance bool       // a run of the same instance has ended before its first line
-	lost                []seqRange // the numbers that gap events account for
-	notesToExport       []absence  // the holes that a copy of the lines could not explain by itself
-	open                bool       // nothing shows that it wrote no more lines in the period
-	cutOff              bool       // it has ended without a stop, and may have done so in the period
+	followsSameInstance bool               // a run of the same instance has ended before its first line
+	lost                []seqRange         // the numbers that gap events account for
+	notesToExport       []missingLinesNote // the holes that a copy of the lines could not explain by itself
+	open                bool               // nothing shows that it wrote no more lines in the period
+	cutOff              bool               // it has ended without a stop, and may have done so in the period
 	problems            []*finding
 }
 
-func (r *run) instancePrefix() string { return r.id[:strings.LastIndexByte(r.id, '/')+1] }
+func (r *proxyRun) instancePrefix() string { return r.id[:strings.LastIndexByte(r.id, '/')+1] }
 
 // containingLog returns the log that has the run's first line.
-func (r *run) containingLog() *Log { return r.first.at.In.Log }
+func (r *proxyRun) containingLog() *Log { return r.first.at.In.Log }
 
 // markWrittenUpTo records that the run has written all sequence numbers up to seq. by is the line that says so.
-func (r *run) markWrittenUpTo(seq uint64, by lineRef) {
+func (r *proxyRun) markWrittenUpTo(seq uint64, evidence lineRef) {
 	r.writtenTo = max(r.writtenTo, seq)
-	r.markAssignedUpTo(seq, by)
+	r.markAssignedUpTo(seq, evidence)
 }
 
 // markAssignedUpTo records that the run has assigned all sequence numbers up to seq. Their lines may never have left
 // its memory.
-func (r *run) markAssignedUpTo(seq uint64, by lineRef) {
+func (r *proxyRun) markAssignedUpTo(seq uint64, evidence lineRef) {
 	seq = min(seq, math.MaxInt64) // no line has a higher one
-	if seq > r.highestAssigned.seq || (seq == r.highestAssigned.seq && by.writtenAt < r.highestAssigned.writtenAt) {
-		r.highestAssigned = lineRef{seq: seq, at: by.at, writtenAt: by.writtenAt}
+	if seq > r.highestAssigned.seq ||
+		(seq == r.highestAssigned.seq && evidence.writtenAt < r.highestAssigned.writtenAt) {
+		r.highestAssigned = lineRef{seq: seq, at: evidence.at, writtenAt: evidence.writtenAt}
 	}
 }
 
 // updateRunBounds records where a new line stands, among the lines of its run and in time.
-func (v *Verifier) updateRunBounds(l *line, follows *run) {
+func (v *Verifier) updateRunBounds(l *line, precedingRun *proxyRun) {
 	r := l.run
 	if r.lineCount == 0 || l.Seq < r.first.seq {
 		r.first = l.toRef()
 		r.follows = nil
 		if l.at.In.Ordered {
-			r.follows = follows
+			r.follows = precedingRun
 		}
 	}
 

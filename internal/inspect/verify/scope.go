@@ -21,8 +21,9 @@ const maxWriteDelay = 60 * second
 // are the core. The scope adds b and a, which prove where the period ends, and all that the same digests (D) cover.
 // Problems count if they are in the scope, and an export has the lines of the scope.
 
-// computeHolesAndScopes finds the holes, the core and the scope of each run. It may be called again after more lines.
-func (v *Verifier) computeHolesAndScopes() {
+// computeMissingSeqsAndRangesToVerify finds the holes, the core and the scope of each run. It may be called again after
+// more lines.
+func (v *Verifier) computeMissingSeqsAndRangesToVerify() {
 	for _, r := range slices.Clone(v.runs) {
 		v.linkToPredecessor(r)
 	}
@@ -48,7 +49,7 @@ func (v *Verifier) computeHolesAndScopes() {
 	var s scopeWorklist
 	for _, r := range v.runs {
 		if v.mayHaveLinesInPeriod(r) {
-			s.widenScope(r, v.coreWithBoundaryLines(r))
+			s.widenScope(r, v.periodSeqsWithAdjacentLines(r))
 		}
 	}
 
@@ -61,11 +62,11 @@ func (v *Verifier) computeHolesAndScopes() {
 	for len(s.grown) > 0 {
 		r := s.grown[len(s.grown)-1]
 		s.grown = s.grown[:len(s.grown)-1]
-		v.widenScopesForEvidence(&s, r)
+		v.addLinesNeededToVerifyRun(&s, r)
 	}
 }
 
-func (v *Verifier) seqsPossiblyInPeriod(r *run) seqRange {
+func (v *Verifier) seqsPossiblyInPeriod(r *proxyRun) seqRange {
 	between := seqRange{first: r.lastSeqBeforePeriod + 1, last: math.MaxInt64}
 	switch {
 	case r.firstSeqAfterPeriod > 0:
@@ -77,26 +78,26 @@ func (v *Verifier) seqsPossiblyInPeriod(r *run) seqRange {
 }
 
 // mayHaveLinesInPeriod reports whether a run has lines in the period, or may have had some.
-func (v *Verifier) mayHaveLinesInPeriod(r *run) bool {
+func (v *Verifier) mayHaveLinesInPeriod(r *proxyRun) bool {
 	switch {
 	case r.lineCount == 0:
 		return false
 	case !r.seqsInPeriod.isEmpty(), r.lastSeqBeforePeriod > 0 && r.firstSeqAfterPeriod > 0:
 		return true
 	case r.lastSeqBeforePeriod > 0:
-		return r.index.wasAliveInPeriod(v) || len(r.holesIn(r.core)) > 0
+		return r.index.wasAliveInPeriod(v) || len(r.missingSeqsIn(r.core)) > 0
 	}
 	return r.first.seq > 1 && !v.beganAfterPeriod(r)
 }
 
 // beganAfterPeriod reports whether a run is known to have begun after the period, and so has the run before it.
-func (v *Verifier) beganAfterPeriod(r *run) bool {
+func (v *Verifier) beganAfterPeriod(r *proxyRun) bool {
 	return r.index.startedAt >= v.until || (r.older != nil && r.older.last.writtenAt >= v.until)
 }
 
-// coreWithBoundaryLines returns the core with the lines beside it. The line after it is left out while it has no
+// periodSeqsWithAdjacentLines returns the core with the lines beside it. The line after it is left out while it has no
 // digest.
-func (v *Verifier) coreWithBoundaryLines(r *run) seqRange {
+func (v *Verifier) periodSeqsWithAdjacentLines(r *proxyRun) seqRange {
 	s := r.core.intersect(seqRange{first: 1, last: max(r.last.seq, r.highestAssigned.seq)})
 	s = s.extendToCover(seqRange{first: r.lastSeqBeforePeriod, last: r.lastSeqBeforePeriod})
 	if r.firstSeqAfterPeriod <= r.digestedTo || r.isVerified(r.firstSeqAfterPeriod) {
@@ -106,10 +107,10 @@ func (v *Verifier) coreWithBoundaryLines(r *run) seqRange {
 }
 
 // scopeWorklist has the runs whose scope has grown.
-type scopeWorklist struct{ grown []*run }
+type scopeWorklist struct{ grown []*proxyRun }
 
 // widenScope widens the scope of a run to whole digests around a range of sequence numbers.
-func (s *scopeWorklist) widenScope(r *run, seqs seqRange) {
+func (s *scopeWorklist) widenScope(r *proxyRun, seqs seqRange) {
 	if r == nil || r.lineCount == 0 || seqs.isEmpty() {
 		return
 	}
@@ -127,8 +128,8 @@ func (s *scopeWorklist) widenScope(r *run, seqs seqRange) {
 	}
 }
 
-// widenScopesForEvidence adds the lines, also of other runs, that are needed to check the scope of a run.
-func (v *Verifier) widenScopesForEvidence(s *scopeWorklist, r *run) {
+// addLinesNeededToVerifyRun adds the lines, also of other runs, that are needed to check the scope of a run.
+func (v *Verifier) addLinesNeededToVerifyRun(s *scopeWorklist, r *proxyRun) {
 	for _, b := range r.blocks {
 		if b.writer != r && b.covers.overlaps(r.scope) {
 			s.widenScope(b.writer, seqRange{first: 1, last: b.line.seq})
@@ -147,7 +148,7 @@ func (v *Verifier) widenScopesForEvidence(s *scopeWorklist, r *run) {
 	}
 
 	for _, g := range r.gapsAbout {
-		if g.provesSeqsBelongInLog() && len(r.holesIn(g.seqs.intersect(r.scope))) > 0 {
+		if g.provesSeqsBelongInLog() && len(r.missingSeqsIn(g.seqs.intersect(r.scope))) > 0 {
 			s.widenScope(g.writer, seqRange{first: g.line.seq, last: g.line.seq})
 		}
 	}
@@ -161,7 +162,7 @@ func (v *Verifier) widenScopesForEvidence(s *scopeWorklist, r *run) {
 		}
 	}
 
-	if v.needsPredecessor(r) {
+	if v.needsPreviousRunToVerifyPeriod(r) {
 		end, _ := r.reportedPredecessorEnd()
 		last := min(end.Seq, r.predecessor.last.seq)
 		s.widenScope(r.predecessor, seqRange{first: last, last: last})
@@ -173,25 +174,26 @@ func (v *Verifier) widenScopesForEvidence(s *scopeWorklist, r *run) {
 	}
 }
 
-// needsPredecessor reports whether only the end of the earlier run can show that it had no more lines in the period.
-func (v *Verifier) needsPredecessor(r *run) bool {
+// needsPreviousRunToVerifyPeriod reports whether only the end of the earlier run can show that it had no more lines in
+// the period.
+func (v *Verifier) needsPreviousRunToVerifyPeriod(r *proxyRun) bool {
 	return r.predecessor != nil && r.scope.contains(r.start.seq) && r.start.writtenAt >= v.since
 }
 
-// countBlocksUpTo returns how many blocks begin at or before a number.
-func (r *run) countBlocksUpTo(seq uint64) int {
+// countDigestBlocksUpTo returns how many blocks begin at or before a number.
+func (r *proxyRun) countDigestBlocksUpTo(seq uint64) int {
 	return sort.Search(len(r.blocks), func(i int) bool { return r.blocks[i].covers.first > seq })
 }
 
 // isInCompleteDigestBlock reports whether a digest covers a line, and lacks none of the others.
-func (r *run) isInCompleteDigestBlock(seq uint64) bool {
-	n := r.countBlocksUpTo(seq)
-	return n > 0 && r.blocks[n-1].covers.contains(seq) && len(r.holesIn(r.blocks[n-1].covers)) == 0
+func (r *proxyRun) isInCompleteDigestBlock(seq uint64) bool {
+	n := r.countDigestBlocksUpTo(seq)
+	return n > 0 && r.blocks[n-1].covers.contains(seq) && len(r.missingSeqsIn(r.blocks[n-1].covers)) == 0
 }
 
 // firstSeqNeededToVerify returns the first number that is needed to verify a line.
-func (r *run) firstSeqNeededToVerify(seq uint64) uint64 {
-	n := r.countBlocksUpTo(seq)
+func (r *proxyRun) firstSeqNeededToVerify(seq uint64) uint64 {
+	n := r.countDigestBlocksUpTo(seq)
 	switch {
 	case n > 0 && seq <= r.blocks[n-1].covers.last+1:
 		return r.blocks[n-1].covers.first
@@ -205,13 +207,13 @@ func (r *run) firstSeqNeededToVerify(seq uint64) uint64 {
 
 // lastSeqNeededToVerify returns the last number that is needed to verify a line. The line of a digest needs no later
 // one.
-func (r *run) lastSeqNeededToVerify(seq uint64) uint64 {
-	n := r.countBlocksUpTo(seq - 1)
+func (r *proxyRun) lastSeqNeededToVerify(seq uint64) uint64 {
+	n := r.countDigestBlocksUpTo(seq - 1)
 	if n > 0 && r.blocks[n-1].writer == r && r.blocks[n-1].line.seq == seq {
 		return seq
 	}
 
-	n = r.countBlocksUpTo(seq)
+	n = r.countDigestBlocksUpTo(seq)
 	switch {
 	case n > 0 && r.blocks[n-1].covers.contains(seq) && r.blocks[n-1].writer == r:
 		return max(seq, r.blocks[n-1].line.seq)
@@ -223,38 +225,38 @@ func (r *run) lastSeqNeededToVerify(seq uint64) uint64 {
 	return seq
 }
 
-// holesIn returns the holes that overlap a range of sequence numbers.
-func (r *run) holesIn(s seqRange) seqRanges { return r.holes.overlappingRanges(s) }
+// missingSeqsIn returns the holes that overlap a range of sequence numbers.
+func (r *proxyRun) missingSeqsIn(s seqRange) seqRanges { return r.holes.overlappingRanges(s) }
 
 // isSeqJustAfterPeriod reports whether a line outside the scope was written so soon after the period that its event may
 // be in it.
-func (r *run) isSeqJustAfterPeriod(seq uint64) bool {
+func (r *proxyRun) isSeqJustAfterPeriod(seq uint64) bool {
 	return !r.scope.isEmpty() && seq > r.scope.last &&
 		(r.firstSeqWellAfterPeriod == 0 || seq < r.firstSeqWellAfterPeriod)
 }
 
 // gapBeginsJustAfterPeriod reports whether a gap begins so soon after the period that requests of the period may be in
 // it. Some releases give a gap the times of the responses.
-func (v *Verifier) gapBeginsJustAfterPeriod(g *gap) bool {
+func (v *Verifier) gapBeginsJustAfterPeriod(g *gapEvent) bool {
 	return g.from >= v.until && g.from-g.affectedRun.longestWriteDelay < v.until
 }
 
 // needsOlderRecords reports whether lines that Kafka has stored before those that were added could change the result.
 func (v *Verifier) needsOlderRecords() bool {
-	v.computeHolesAndScopes()
+	v.computeMissingSeqsAndRangesToVerify()
 	for _, r := range v.runs {
 		isRunUnread := r.lineCount == 0 && r.index.wasAliveInPeriod(v)
-		isPredecessorUnread := v.needsPredecessor(r) && r.predecessor.lineCount == 0
+		isPredecessorUnread := v.needsPreviousRunToVerifyPeriod(r) && r.predecessor.lineCount == 0
 		if isRunUnread || isPredecessorUnread {
 			return true
 		}
-		holes := r.holesIn(r.scope)
+		holes := r.missingSeqsIn(r.scope)
 		if len(holes) > 0 && (holes[0].first == 1 || holes[0].first <= r.sentTo) {
 			return true
 		}
 	}
 
-	return slices.ContainsFunc(v.gaps, func(g *gap) bool {
+	return slices.ContainsFunc(v.gaps, func(g *gapEvent) bool {
 		return v.overlapsPeriod(g.from, g.to) && !g.seqs.isEmpty() && g.seqs.first < max(g.affectedRun.first.seq, 2)
 	})
 }

@@ -144,7 +144,7 @@ type pendingLines struct {
 }
 
 type pendingChunk struct {
-	run *run
+	run *proxyRun
 	seq uint64 // a number in the chunk
 	*chunk
 }
@@ -200,7 +200,7 @@ func (p *pendingLines) evictOverdue() {
 }
 
 // takeRange removes and returns the pending lines among a range of sequence numbers, in order.
-func (p *pendingLines) takeRange(r *run, s seqRange) []pendingLine {
+func (p *pendingLines) takeRange(r *proxyRun, s seqRange) []pendingLine {
 	var taken []pendingLine
 	for key := s.first / chunkSize; key <= s.last/chunkSize; key++ {
 		c := r.chunks[key]

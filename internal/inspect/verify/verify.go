@@ -92,16 +92,16 @@ type Verifier struct {
 	since, until unixMicros
 	seed         maphash.Seed
 
-	runs        []*run // in the order in which they were first named
-	byID        map[string]*run
-	byEscapedID map[string]*run // by the id as a line has it
-	inputs      []*Input        // the inputs that have had lines that are not events
+	runs        []*proxyRun // in the order in which they were first named
+	byID        map[string]*proxyRun
+	byEscapedID map[string]*proxyRun // by the id as a line has it
+	inputs      []*Input             // the inputs that have had lines that are not events
 	pending     pendingLines
 	topic       *topicState // nil for files
 
 	unconfirmed []*digestBlock // they wait until all lines are read
 
-	gaps     []*gap
+	gaps     []*gapEvent
 	gapNotes map[gapKey]string // by an export: Lost or Elsewhere
 	torn     []tornLine
 	findings []*finding
@@ -115,8 +115,8 @@ func New(o Options) *Verifier {
 		since:       earliest,
 		until:       latest,
 		seed:        maphash.MakeSeed(),
-		byID:        map[string]*run{},
-		byEscapedID: map[string]*run{},
+		byID:        map[string]*proxyRun{},
+		byEscapedID: map[string]*proxyRun{},
 		gapNotes:    map[gapKey]string{},
 	}
 
@@ -135,17 +135,17 @@ func (v *Verifier) overlapsPeriod(first, last unixMicros) bool {
 }
 
 // getOrAddRun returns the run with this id, which is new if no line has named it yet.
-func (v *Verifier) getOrAddRun(id string) *run {
+func (v *Verifier) getOrAddRun(id string) *proxyRun {
 	r := v.byID[id]
 	if r == nil {
-		r = &run{id: id}
+		r = &proxyRun{id: id}
 		v.byID[id] = r
 		v.runs = append(v.runs, r)
 	}
 	return r
 }
 
-func (v *Verifier) getOrAddRunForLine(l *auditline.Line) *run {
+func (v *Verifier) getOrAddRunForLine(l *auditline.Line) *proxyRun {
 	r := v.byEscapedID[string(l.Stream)]
 	if r == nil {
 		r = v.getOrAddRun(l.StreamID())
@@ -158,7 +158,7 @@ func (v *Verifier) getOrAddRunForLine(l *auditline.Line) *run {
 type line struct {
 	auditline.Line
 	text   []byte
-	run    *run
+	run    *proxyRun
 	at     Position
 	hash   [sha256.Size]byte
 	damage string // why it cannot be read; empty if it can
@@ -269,8 +269,8 @@ func (v *Verifier) Finish() Report {
 		v.verifyIncompleteBlocks(r)
 	}
 
-	v.computeHolesAndScopes()
-	v.markRunsAfterSameInstance()
+	v.computeMissingSeqsAndRangesToVerify()
+	v.markRunsWithEarlierRunOfSameInstance()
 	v.classifyAndReportGaps()
 	v.reportUnexplainedTornLines()
 

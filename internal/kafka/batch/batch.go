@@ -71,12 +71,12 @@ func splitFirstBatch(p []byte) (raw, rest []byte, h header, ok bool) {
 
 	h.first = int64(binary.BigEndian.Uint64(raw))
 	h.attributes = int16(binary.BigEndian.Uint16(raw[atCovered:]))
-	delta := int64(int32(binary.BigEndian.Uint32(raw[atLastDelta:])))
-	if h.first < 0 || delta < 0 || h.first > math.MaxInt64-delta {
+	offsetDelta := int64(int32(binary.BigEndian.Uint32(raw[atLastDelta:])))
+	if h.first < 0 || offsetDelta < 0 || h.first > math.MaxInt64-offsetDelta {
 		return raw, rest, h, false
 	}
 
-	h.last = h.first + delta
+	h.last = h.first + offsetDelta
 	return raw, rest, h, true
 }
 
@@ -209,7 +209,7 @@ func (s *Set) Record(offset int64, shouldRetain func(bytes int) bool) (policy.Re
 
 // decodeOrReuse returns the records of the batch, and keeps them if shouldRetain agrees. Of a large batch, it returns
 // the part with a relative offset.
-func (b *lazyBatch) decodeOrReuse(delta int64, shouldRetain func(int) bool) (*decodedBatch, error) {
+func (b *lazyBatch) decodeOrReuse(offsetDelta int64, shouldRetain func(int) bool) (*decodedBatch, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 
@@ -218,7 +218,7 @@ func (b *lazyBatch) decodeOrReuse(delta int64, shouldRetain func(int) bool) (*de
 	}
 
 	o := b.weakCopy.Value()
-	if o != nil && o.from <= delta && delta <= o.to {
+	if o != nil && o.from <= offsetDelta && offsetDelta <= o.to {
 		return o, nil
 	}
 
@@ -228,7 +228,7 @@ func (b *lazyBatch) decodeOrReuse(delta int64, shouldRetain func(int) bool) (*de
 		b.isLarge = errors.Is(err, decompress.ErrTooLarge)
 	}
 	if b.isLarge {
-		o, err = sharedLargeBatches.readPartAt(b, delta)
+		o, err = sharedLargeBatches.readPartAt(b, offsetDelta)
 		b.weakCopy = weak.Make(o)
 		return o, err
 	}

@@ -71,18 +71,18 @@ func (b *decodedBatch) buildRecordIndex(lastDelta int64) error {
 		start := f.pos
 		f.skipBytes(1) // attributes, all unused
 		f.readVarint() // timestamp
-		delta := f.readVarint()
+		offsetDelta := f.readVarint()
 
 		if f.err != nil || int64(f.pos-start) > size {
 			return fmt.Errorf("record %d: %w", n, errShort)
 		}
 
-		isAscending := n == 0 || delta > int64(b.index[n-1].delta)
-		if delta < 0 || delta > lastDelta || !isAscending {
-			return fmt.Errorf("record %d: offset difference %d is out of order", n, delta)
+		isAscending := n == 0 || offsetDelta > int64(b.index[n-1].delta)
+		if offsetDelta < 0 || offsetDelta > lastDelta || !isAscending {
+			return fmt.Errorf("record %d: offset difference %d is out of order", n, offsetDelta)
 		}
 
-		b.index = append(b.index, indexEntry{delta: int32(delta), at: int32(start), size: int32(size)})
+		b.index = append(b.index, indexEntry{delta: int32(offsetDelta), at: int32(start), size: int32(size)})
 		f.pos = start + int(size)
 	}
 

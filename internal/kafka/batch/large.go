@@ -33,7 +33,7 @@ const (
 )
 
 // readPartAt returns a part that covers a relative offset. The caller holds b.mu.
-func (l *largeBatches) readPartAt(b *lazyBatch, delta int64) (o *decodedBatch, err error) {
+func (l *largeBatches) readPartAt(b *lazyBatch, offsetDelta int64) (o *decodedBatch, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
@@ -41,7 +41,7 @@ func (l *largeBatches) readPartAt(b *lazyBatch, delta int64) (o *decodedBatch, e
 	p := b.parts
 	b.parts = nil
 
-	if p == nil || delta < p.nextDelta {
+	if p == nil || offsetDelta < p.nextDelta {
 		p, err = b.newParts(limits.batch, limits.record)
 		if err != nil {
 			return nil, err
@@ -54,7 +54,7 @@ func (l *largeBatches) readPartAt(b *lazyBatch, delta int64) (o *decodedBatch, e
 	tracked := largeBatch{batch: weak.Make(b), bytes: p.decoderBytes}
 	l.trackAndEvictToFit(tracked, limits.batch/2)
 	began := time.Now()
-	o, err = p.readPart(delta, nil)
+	o, err = p.readPart(offsetDelta, nil)
 
 	for i := range l.recent { // the others were not idle, but locked out
 		l.recent[i].usedAt = l.recent[i].usedAt.Add(time.Since(began))

@@ -89,14 +89,14 @@ func (p *Parts) readPart(from int64, prefix []byte) (*decodedBatch, error) {
 			return nil, err
 		}
 
-		delta := int64(e.delta)
+		offsetDelta := int64(e.delta)
 		size := int(e.at + e.size)
 		at := len(o.records)
 		switch {
-		case delta < from:
+		case offsetDelta < from:
 			_, err = p.in.Discard(size)
-		case delta > from && at+size > partSize:
-			o.to = delta - 1
+		case offsetDelta > from && at+size > partSize:
+			o.to = offsetDelta - 1
 			return o, nil
 		case size > p.maxRecordBytes:
 			return nil, tooLargeError{problem: RecordTooLarge, limit: p.maxRecordBytes}
@@ -110,7 +110,7 @@ func (p *Parts) readPart(from int64, prefix []byte) (*decodedBatch, error) {
 			return nil, fmt.Errorf("record %d: %v", p.recordsRead, err) // not wrapped: io.EOF would pass for an outage
 		}
 
-		p.nextDelta = delta + 1
+		p.nextDelta = offsetDelta + 1
 		p.bytesRead += int64(size)
 		p.recordsRead++
 	}
@@ -135,14 +135,14 @@ func (p *Parts) peekNextRecord() (indexEntry, error) {
 	f.skipBytes(1) // attributes
 	f.readVarint() // timestamp
 
-	delta := f.readVarint()
+	offsetDelta := f.readVarint()
 	switch {
 	case f.err != nil || int64(f.pos-start) > size:
 		return indexEntry{}, fmt.Errorf("record %d: %w", p.recordsRead, errShort)
-	case delta < p.nextDelta || delta > p.last-p.first:
-		return indexEntry{}, fmt.Errorf("record %d: offset difference %d is out of order", p.recordsRead, delta)
+	case offsetDelta < p.nextDelta || offsetDelta > p.last-p.first:
+		return indexEntry{}, fmt.Errorf("record %d: offset difference %d is out of order", p.recordsRead, offsetDelta)
 	case size > MaxDecompressed-p.bytesRead:
 		return indexEntry{}, tooLargeError{problem: batchTooLarge, limit: MaxDecompressed}
 	}
-	return indexEntry{delta: int32(delta), at: int32(start), size: int32(size)}, nil
+	return indexEntry{delta: int32(offsetDelta), at: int32(start), size: int32(size)}, nil
 }

@@ -43,7 +43,7 @@ func (w *watchedConn) Read(p []byte) (int, error) {
 	w.mu.Unlock()
 
 	n, err := w.Conn.Read(p)
-	if n == 0 && errors.Is(err, os.ErrDeadlineExceeded) && w.extendDeadline() {
+	if n == 0 && errors.Is(err, os.ErrDeadlineExceeded) && w.tryExtendDeadlineForSlowBroker() {
 		n, err = w.Conn.Read(p)
 	}
 
@@ -71,8 +71,9 @@ func timedOutError(conn net.Conn) error {
 	}
 }
 
-// extendDeadline gives a slow broker more time, once per deadline. It reports whether the read should continue.
-func (w *watchedConn) extendDeadline() bool {
+// tryExtendDeadlineForSlowBroker gives a slow broker more time, once per deadline. It reports whether the read should
+// continue.
+func (w *watchedConn) tryExtendDeadlineForSlowBroker() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if !w.mayExtend || w.abandoned || !w.health.IsSlow() {

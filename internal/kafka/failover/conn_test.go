@@ -54,7 +54,7 @@ func TestWatchedReadOutlivesDNS(t *testing.T) {
 	defer m.Close()
 
 	health := m.Health("broker.test:9092")
-	health.probeOnce(health.beginSuspicion().probeContext(t.Context()))
+	health.probeOnce(health.beginSilencePeriod().probeContext(t.Context()))
 	testkit.Eventually(t, "the verdict", health.IsUnreachable)
 	client, _ := net.Pipe()
 	w := health.Watch(client).(*watchedConn)

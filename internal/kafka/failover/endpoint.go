@@ -111,8 +111,8 @@ func (e *endpoint) recordLateResponse() {
 	e.promptProbes = 0
 }
 
-// recordPromptProbe ends the backoff, because the broker has time for probes.
-func (e *endpoint) recordPromptProbe() {
+// recordFastProbeAndResetBackoff ends the backoff, because the broker has time for probes.
+func (e *endpoint) recordFastProbeAndResetBackoff() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.promptProbes++
@@ -161,22 +161,23 @@ func (e *endpoint) lastProbeSuccess() time.Time {
 	return e.probeSuccessAt
 }
 
-func (e *endpoint) endSuspicions() {
+func (e *endpoint) endSilencePeriods() {
 	for s, health := range e.suspicions.Range {
-		health.(*Health).clearSuspicion(s.(*suspicion))
+		health.(*Health).clearSilencePeriod(s.(*silencePeriod))
 	}
 }
 
-// addHandshakes counts handshakes that begin or end. A client often opens its next connection right after the last one.
-func (e *endpoint) addHandshakes(delta int) {
+// adjustPendingHandshakeCount counts handshakes that begin or end. A client often opens its next connection right after
+// the last one.
+func (e *endpoint) adjustPendingHandshakeCount(delta int) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.handshakes += delta
 	e.backgroundAt = time.Now().Add(clientHeadStart)
 }
 
-// takeBackgroundTurn reports whether background work may connect now. If so, other background work has to wait.
-func (e *endpoint) takeBackgroundTurn() bool {
+// tryReserveBackgroundDial reports whether background work may connect now. If so, other background work has to wait.
+func (e *endpoint) tryReserveBackgroundDial() bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if !e.isSlowLocked() {

@@ -61,14 +61,14 @@ func (hs *handshake) cancelAndClose() {
 // A handshake that outlasts its caller continues as an orphan, which the next caller with the same Identity adopts. So
 // a caller can turn to another broker early, and its retries give a slow broker no additional work.
 func (h *Health) Connect(ctx context.Context, connector Connector) (net.Conn, error) {
-	hs := h.adoptOrphanHandshake(connector.Identity)
+	hs := h.reuseAbandonedHandshake(connector.Identity)
 	if hs == nil {
 		socket, err := connector.Dial(ctx, h.address)
 		if err != nil {
 			return nil, err
 		}
 		if connector.Handshake == nil {
-			h.endpoint.addHandshakes(0) // background work yields to plaintext connections too
+			h.endpoint.adjustPendingHandshakeCount(0) // background work yields to plaintext connections too
 			return socket, nil
 		}
 		hs = h.startHandshake(socket, connector)
@@ -83,7 +83,7 @@ func (h *Health) Connect(ctx context.Context, connector Connector) (net.Conn, er
 	case <-waitCtx.Done():
 	}
 
-	if errors.Is(context.Cause(ctx), errOvertaken) || !h.offerOrphanHandshake(hs) {
+	if errors.Is(context.Cause(ctx), errOvertaken) || !h.keepAbandonedHandshakeForReuse(hs) {
 		hs.cancelAndClose()
 	}
 	return nil, waitCtx.Err()
@@ -94,26 +94,27 @@ func (h *Health) startHandshake(socket net.Conn, connector Connector) *handshake
 	ctx, cancel := context.WithTimeout(m.ctx, max(setupTimeout, m.cfg.Timeout))
 	hs := &handshake{identity: connector.Identity, cancel: cancel, done: make(chan struct{})}
 	startedAt := time.Now()
-	h.endpoint.addHandshakes(1)
+	h.endpoint.adjustPendingHandshakeCount(1)
 
 	go func() {
 		defer close(hs.done)
 		defer cancel()
-		defer h.endpoint.addHandshakes(-1)
+		defer h.endpoint.adjustPendingHandshakeCount(-1)
 
 		hs.conn, hs.err = connector.Handshake(ctx, socket)
 		if hs.err != nil {
 			socket.Close()
-		} else if m.isLate(startedAt) { // a prompt handshake proves nothing, because a service mesh may have done it
+		} else if m.exceedsSlowThreshold(startedAt) {
+			// a prompt handshake proves nothing, because a service mesh may have done it
 			h.recordLateResponse()
-			h.endpoint.endSuspicions()
+			h.endpoint.endSilencePeriods()
 		}
 	}()
 	return hs
 }
 
-// offerOrphanHandshake offers a handshake to later callers. It returns false if it cannot.
-func (h *Health) offerOrphanHandshake(hs *handshake) bool {
+// keepAbandonedHandshakeForReuse offers a handshake to later callers. It returns false if it cannot.
+func (h *Health) keepAbandonedHandshakeForReuse(hs *handshake) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 
@@ -126,7 +127,7 @@ func (h *Health) offerOrphanHandshake(hs *handshake) bool {
 		if hs.err == nil {
 			_ = contexts.Sleep(h.monitor.ctx, orphanExpiry) // a closed Monitor discards the orphan at once
 		}
-		if h.takeOrphan(func(other *handshake) bool { return other == hs }) != nil {
+		if h.takeAbandonedHandshake(func(other *handshake) bool { return other == hs }) != nil {
 			hs.cancelAndClose()
 		}
 	})
@@ -137,19 +138,19 @@ func (h *Health) offerOrphanHandshake(hs *handshake) bool {
 	return kept
 }
 
-// adoptOrphanHandshake returns a handshake that has succeeded, or is likely to, or nil.
-func (h *Health) adoptOrphanHandshake(identity string) *handshake {
-	succeeded := h.takeOrphan(func(hs *handshake) bool {
+// reuseAbandonedHandshake returns a handshake that has succeeded, or is likely to, or nil.
+func (h *Health) reuseAbandonedHandshake(identity string) *handshake {
+	succeeded := h.takeAbandonedHandshake(func(hs *handshake) bool {
 		return hs.identity == identity && hs.isDone() && hs.err == nil
 	})
 	if succeeded != nil || !h.IsSlow() { // behind a balancer, an unfinished handshake may have met a frozen broker
 		return succeeded
 	}
-	return h.takeOrphan(func(hs *handshake) bool { return hs.identity == identity && !hs.isDone() })
+	return h.takeAbandonedHandshake(func(hs *handshake) bool { return hs.identity == identity && !hs.isDone() })
 }
 
-// takeOrphan removes and returns the oldest orphan that matches, or nil.
-func (h *Health) takeOrphan(matches func(*handshake) bool) *handshake {
+// takeAbandonedHandshake removes and returns the oldest orphan that matches, or nil.
+func (h *Health) takeAbandonedHandshake(matches func(*handshake) bool) *handshake {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	i := slices.IndexFunc(h.orphans, matches)
@@ -161,7 +162,7 @@ func (h *Health) takeOrphan(matches func(*handshake) bool) *handshake {
 	return orphan
 }
 
-func (h *Health) hasOrphans() bool {
+func (h *Health) hasAbandonedHandshakes() bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return len(h.orphans) > 0
@@ -173,8 +174,8 @@ func (h *Health) YieldToClients(ctx context.Context, isUrgent func() bool) error
 	const pollInterval = 50 * time.Millisecond
 	startedAt := time.Now()
 	for time.Since(startedAt) < maxBackgroundWait {
-		needsNoHandshake := h.IsSlow() && h.hasOrphans()
-		if isUrgent() || needsNoHandshake || h.endpoint.takeBackgroundTurn() {
+		needsNoHandshake := h.IsSlow() && h.hasAbandonedHandshakes()
+		if isUrgent() || needsNoHandshake || h.endpoint.tryReserveBackgroundDial() {
 			break
 		}
 		if h.IsUnreachable() {

@@ -22,9 +22,9 @@ const (
 	setupTimeout = 2 * SlowResponseTimeout
 )
 
-// watchSuspicion probes the address until the suspicion ends. TCP dials overlap, so that a distant broker has all its
-// time, and a host that returns is noticed within a second.
-func (h *Health) watchSuspicion(ctx context.Context, s *suspicion) {
+// probeUntilSilenceEnds probes the address until the suspicion ends. TCP dials overlap, so that a distant broker has
+// all its time, and a host that returns is noticed within a second.
+func (h *Health) probeUntilSilenceEnds(ctx context.Context, s *silencePeriod) {
 	m := h.monitor
 	h.endpoint.suspicions.Store(s, h)
 	defer h.endpoint.suspicions.Delete(s)
@@ -64,7 +64,7 @@ func (h *Health) watchSuspicion(ctx context.Context, s *suspicion) {
 		}
 	}
 
-	h.clearSuspicion(s)
+	h.clearSilencePeriod(s)
 }
 
 // probeNeededSince returns the start of a suspicion whose verdict is near, and otherwise zero. The backoff from an
@@ -88,7 +88,7 @@ func (h *Health) probeOnce(ctx context.Context) {
 
 	if err != nil {
 		if ctx.Err() == nil && !IsNoResponse(err) {
-			h.endSuspicion()
+			h.endSilencePeriod()
 		}
 		return
 	}
@@ -107,12 +107,12 @@ func (h *Health) probeOnce(ctx context.Context) {
 		return
 	}
 
-	if !m.isLate(startedAt) {
-		h.endpoint.recordPromptProbe()
+	if !m.exceedsSlowThreshold(startedAt) {
+		h.endpoint.recordFastProbeAndResetBackoff()
 	} else if !IsHangUp(err) { // a balancer hangs up late if its broker is dead
 		h.recordLateResponse()
 	}
-	h.endpoint.endSuspicions()
+	h.endpoint.endSilencePeriods()
 }
 
 // recordLateResponse marks the address as slow. A dead or frozen broker never responds, not even late.

@@ -199,10 +199,15 @@ func (t NewTopic) sendCreateRequest(
 	return resp, err
 }
 
-func (t NewTopic) describeFallback(tooFew bool, expected int16, configs map[string]*string, reason error) string {
+func (t NewTopic) describeFallback(
+	tooFewReplicas bool,
+	wantedReplicas int16,
+	configs map[string]*string,
+	reason error,
+) string {
 	var missing []string
-	if tooFew {
-		missing = append(missing, fmt.Sprint(expected, " replicas"))
+	if tooFewReplicas {
+		missing = append(missing, fmt.Sprint(wantedReplicas, " replicas"))
 	}
 
 	best := t.Configs[0]

@@ -52,7 +52,12 @@ type diagnosis struct {
 
 // explainConnectError returns a *SecurityError for the failed first request to an address, or the same error if there
 // is no evidence. During a lasting failure, an earlier diagnosis serves for longer.
-func (d *diagnoser) explainConnectError(ctx context.Context, address string, err error, lasting bool) error {
+func (d *diagnoser) explainConnectError(
+	ctx context.Context,
+	address string,
+	err error,
+	isPersistentFailure bool,
+) error {
 	if found := d.diagnoseFromError(address, err); found != nil {
 		return found
 	}
@@ -65,7 +70,7 @@ func (d *diagnoser) explainConnectError(ctx context.Context, address string, err
 	last := d.probed[address]
 	d.mu.Unlock()
 
-	if age := time.Since(last.at); age > 10*diagnosisTTL || (age > diagnosisTTL && !lasting) {
+	if age := time.Since(last.at); age > 10*diagnosisTTL || (age > diagnosisTTL && !isPersistentFailure) {
 		last = diagnosis{at: time.Now(), found: d.probeListenerSecurity(ctx, address)}
 		d.mu.Lock()
 		d.probed[address] = last
@@ -142,13 +147,13 @@ func (d *diagnoser) querySASLMechanisms(ctx context.Context, address string) ([]
 }
 
 // formatSettingHint says how to supply a setting: in a properties file, or under some YAML keys.
-func (d *diagnoser) formatSettingHint(inFile, keys string) string {
+func (d *diagnoser) formatSettingHint(propertiesHint, yamlKeys string) string {
 	if other := d.cluster.defaultsBelongTo; other != "" {
 		return "kafka_client applies only to " + other +
 			": if this is the same cluster, use that address or --bootstrap-server; " +
-			"otherwise give --command-config FILE for it, or set " + keys + " beside its bootstrap"
+			"otherwise give --command-config FILE for it, or set " + yamlKeys + " beside its bootstrap"
 	}
-	return "give --command-config FILE with " + inFile + ", or set " + keys +
+	return "give --command-config FILE with " + propertiesHint + ", or set " + yamlKeys +
 		" in kafka_client or in the cluster's own settings"
 }
 

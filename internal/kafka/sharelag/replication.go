@@ -76,11 +76,11 @@ func (s *Snapshot) describeTopics(ctx context.Context, client *kgo.Client, names
 func replicationFromMetadata(
 	t *kmsg.MetadataResponseTopic,
 	brokers []kmsg.MetadataResponseBroker,
-	minimum int,
+	minInSync int,
 ) Replication {
 	r := Replication{ID: base64.RawURLEncoding.EncodeToString(t.TopicID[:]), Partitions: int32(len(t.Partitions))}
 	for _, p := range t.Partitions {
-		needed := min(minimum, len(p.Replicas)) // as brokers do
+		needed := min(minInSync, len(p.Replicas)) // as brokers do
 		switch {
 		case p.Leader < 0:
 			r.Leaderless = append(r.Leaderless, Outage{Topic: *t.Topic, Partition: p.Partition})
@@ -91,7 +91,7 @@ func replicationFromMetadata(
 				InSync:    len(p.ISR),
 				Needed:    needed,
 			})
-		case minimum == 0 && len(p.ISR) == 1 && len(p.Replicas) > 1:
+		case minInSync == 0 && len(p.ISR) == 1 && len(p.Replicas) > 1:
 			r.InDoubt = true
 		}
 

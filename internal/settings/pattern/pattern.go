@@ -67,7 +67,7 @@ func (p Pattern) Covers(q Pattern) bool {
 
 // overlapsOrCovers reports whether the two patterns can be matched against each other. A star may match any part of the
 // other pattern. If covers is true, only the wildcards of p count, and the wildcards of q are treated as characters.
-func (p Pattern) overlapsOrCovers(q Pattern, covers bool) bool {
+func (p Pattern) overlapsOrCovers(q Pattern, mustCover bool) bool {
 	a := []rune(p)
 	b := []rune(q)
 	ends := make([][]bool, len(a)+1) // ends[i][j]: the first i characters of a match the first j of b
@@ -82,8 +82,8 @@ func (p Pattern) overlapsOrCovers(q Pattern, covers bool) bool {
 				y = b[j-1]
 			}
 
-			star := x == '*' || (y == '*' && !covers)
-			questionMarkMatches := (x == '?' && (y != '*' || !covers)) || (y == '?' && !covers)
+			star := x == '*' || (y == '*' && !mustCover)
+			questionMarkMatches := (x == '?' && (y != '*' || !mustCover)) || (y == '?' && !mustCover)
 			charsMatch := x == y || questionMarkMatches
 			matchesWithOneLess := (i > 0 && ends[i-1][j]) || (j > 0 && ends[i][j-1])
 			prefixesMatch := i > 0 && j > 0 && ends[i-1][j-1]

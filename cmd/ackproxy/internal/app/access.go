@@ -16,7 +16,7 @@ func (a *App) upstreamClientOptions() (options []kgo.Opt) {
 	return options
 }
 
-func (a *App) confirmedGroups() (names []string) {
+func (a *App) brokerConfirmedGroups() (names []string) {
 	for _, g := range a.groupLister.Groups() {
 		names = append(names, g.Name)
 	}

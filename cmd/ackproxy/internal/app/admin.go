@@ -48,11 +48,11 @@ func newAdminServer(ln net.Listener, a *App) *AdminServer {
 	open := func(ctx context.Context) source.Source { return source.Follow(ctx, a.localLogs[0].auditor.Follow()) }
 	access := &live.Access{
 		Options:       a.upstreamClientOptions,
-		Groups:        a.confirmedGroups,
+		Groups:        a.brokerConfirmedGroups,
 		OmitAddresses: !a.config.Audit.ClientAddresses,
 	}
 
-	target := remedy.Target{Program: a.options.Program, Flags: adminFlags(ln.Addr())}
+	target := remedy.Target{Program: a.options.Program, Flags: flagsToReachAdminPort(ln.Addr())}
 	page := live.New(live.Config{
 		Open:   open,
 		About:  a.describeForWebUI,
@@ -63,8 +63,8 @@ func newAdminServer(ln net.Listener, a *App) *AdminServer {
 	})
 
 	page.Routes(mux, a.config.Admin.ReadableFrom == config.Anywhere)
-	mux.HandleFunc("GET /sinks", requireLocalClient(a.serveSinks))
-	mux.HandleFunc("GET /rule-files", requireLocalClient(a.serveRuleFiles))
+	mux.HandleFunc("GET /sinks", requireLocalClient(a.serveAuditSinkLocations))
+	mux.HandleFunc("GET /rule-files", requireLocalClient(a.serveRuleFilePaths))
 	a.serveChaos(mux)
 	addPprofRoutes(mux)
 	server := NewHTTPServer(AcceptProxyHeaders(ln, a.config.Listen.ProxyProtocol.Prefixes()), mux)
@@ -74,8 +74,8 @@ func newAdminServer(ln net.Listener, a *App) *AdminServer {
 	return server
 }
 
-// adminFlags returns what a command on this machine needs to find an admin port.
-func adminFlags(address net.Addr) []string {
+// flagsToReachAdminPort returns what a command on this machine needs to find an admin port.
+func flagsToReachAdminPort(address net.Addr) []string {
 	at, err := netip.ParseAddrPort(address.String())
 	if err == nil && at.Addr().IsUnspecified() {
 		address = net.TCPAddrFromAddrPort(netip.AddrPortFrom(netip.AddrFrom4([4]byte{127, 0, 0, 1}), at.Port()))

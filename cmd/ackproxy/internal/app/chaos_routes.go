@@ -102,7 +102,7 @@ func (a *App) readArmRequest(body io.Reader) (in ArmRequest, warnings []string, 
 }
 
 // armChaos arms a scenario. times is the limit of the latest one: a test may replace a scenario that has used that up.
-func (a *App) armChaos(w http.ResponseWriter, r *http.Request, times *atomic.Int64) {
+func (a *App) armChaos(w http.ResponseWriter, r *http.Request, armedFaultLimit *atomic.Int64) {
 	in, warnings, err := a.readArmRequest(http.MaxBytesReader(w, r.Body, 1<<20))
 	if err != nil {
 		http.Error(w, flagsToFieldNames.Replace(err.Error()), http.StatusBadRequest)
@@ -121,7 +121,7 @@ func (a *App) armChaos(w http.ResponseWriter, r *http.Request, times *atomic.Int
 	}
 
 	before := a.chaos.Status()
-	unfinished := func(c chaos.Count) bool { return int64(c.Struck) < times.Load() || c.Delaying }
+	unfinished := func(c chaos.Count) bool { return int64(c.Struck) < armedFaultLimit.Load() || c.Delaying }
 	if a.options.ForTests && before.Armed && !slices.ContainsFunc(before.Rules, unfinished) {
 		a.ChaosOff("its faults are used up")
 	}
@@ -136,7 +136,7 @@ func (a *App) armChaos(w http.ResponseWriter, r *http.Request, times *atomic.Int
 		return
 	}
 
-	times.Store(int64(in.Times))
+	armedFaultLimit.Store(int64(in.Times))
 	if a.draining.Load() { // the stop may have disarmed since the check above
 		a.ChaosOff("ackproxy stops")
 	}

@@ -35,7 +35,7 @@ func warnEndpoints(p *config.Policy, c *config.Config) error {
 				Problem: "the mode sni refuses every name but broker-ID." + string(c.Listen.SNI.Domain),
 				Hint:    "a rule may change only the port, or lead to another proxy",
 			})
-		} else if advertised := unservedAddress(r, c); advertised != "" {
+		} else if advertised := findAdvertisedAddressNotListenedOn(r, c); advertised != "" {
 			all = append(all, &policy.ConfigError{
 				Key:     fmt.Sprintf("rules[%d]", i),
 				Problem: "clients are told " + advertised + ", where the proxy does not listen",
@@ -69,7 +69,7 @@ func advertisesBrokerHostNames(r endpoints.Rule, up *config.Upstream) bool {
 	return len(nodes) > 0
 }
 
-func unservedAddress(r endpoints.Rule, c *config.Config) string {
+func findAdvertisedAddressNotListenedOn(r endpoints.Rule, c *config.Config) string {
 	listen := &c.Listen
 	switch {
 	case r.Advertise != "" && !listen.MayServe(r.Advertise) && !advertisesBrokerHostNames(r, &c.Upstream):

@@ -12,8 +12,8 @@ type decider struct {
 	pauses pauseFunc
 }
 
-// fetchHooks gives the proxy the rules for fetches, and lets it write its limits to the audit logs.
-func (a *App) fetchHooks() fetchlimit.Hooks {
+// fetchLimitHooks gives the proxy the rules for fetches, and lets it write its limits to the audit logs.
+func (a *App) fetchLimitHooks() fetchlimit.Hooks {
 	hooks := fetchlimit.Hooks{DownPolicy: a.firstPausingPolicy, Report: a.auditFetchLimit}
 	for _, p := range a.rules {
 		hooks.Rules = append(hooks.Rules, p)

@@ -15,7 +15,7 @@ import (
 
 func TestListenersWaitForAnUnknownPlugin(t *testing.T) {
 	dir, p := t.TempDir(), config.Policy{Name: "../p", Config: []byte("{}")}
-	first := readKnownPlugin(dir, p)
+	first := readSavedPluginRoles(dir, p)
 	if first.found || filepath.Dir(first.path) != filepath.Join(dir, "plugins-v1") {
 		t.Fatalf("got %+v, want an unknown plugin with a path in plugins-v1", first)
 	}
@@ -28,7 +28,7 @@ func TestListenersWaitForAnUnknownPlugin(t *testing.T) {
 		`{"settings_sha256":"%s","dec`:                   false,
 	} {
 		os.WriteFile(first.path, fmt.Appendf(nil, text, first.Settings), 0o600)
-		if readKnownPlugin(dir, p).found != known {
+		if readSavedPluginRoles(dir, p).found != known {
 			t.Errorf("%s: want %v", text, known)
 		}
 	}
@@ -44,7 +44,7 @@ func TestKnownPluginDelaysOnlyDeliveries(t *testing.T) {
 		Plugin: config.Plugin{Path: dir + "/p", SHA256: fmt.Sprintf("%x", sha256.Sum256(script))},
 	}
 
-	known := readKnownPlugin(dir, p)
+	known := readSavedPluginRoles(dir, p)
 	os.Mkdir(filepath.Dir(known.path), 0o700)
 	os.WriteFile(known.path, fmt.Appendf(nil, `{"settings_sha256":%q,"decides":true}`, known.Settings), 0o600)
 	a := &App{log: zerolog.Nop()}

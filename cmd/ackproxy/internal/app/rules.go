@@ -49,9 +49,9 @@ func openRules(deps builtinDeps, name string, config []byte) (openedPolicy, erro
 	return openedPolicy{policy: p, filter: p}, nil
 }
 
-// newRetryCheck returns the check whether a rule may have retried a record, or nil if the proxy has no rules. Rules
-// come before dlq, so all are open by now.
-func (a *App) newRetryCheck() wiring.RetryCheck {
+// newRetriedByRuleCheck returns the check whether a rule may have retried a record, or nil if the proxy has no rules.
+// Rules come before dlq, so all are open by now.
+func (a *App) newRetriedByRuleCheck() wiring.RetryCheck {
 	all := slices.Clone(a.rules)
 	if len(all) == 0 {
 		return nil
@@ -61,8 +61,8 @@ func (a *App) newRetryCheck() wiring.RetryCheck {
 	}
 }
 
-// serveRuleFiles tells a user of this machine which file a command has to edit.
-func (a *App) serveRuleFiles(w http.ResponseWriter, _ *http.Request) {
+// serveRuleFilePaths tells a user of this machine which file a command has to edit.
+func (a *App) serveRuleFilePaths(w http.ResponseWriter, _ *http.Request) {
 	all := []proxystatus.RuleFile{}
 	for _, p := range a.rules {
 		status := p.Status()
@@ -91,7 +91,7 @@ type auditedRule struct {
 	Groups []pattern.Pattern `json:"groups,omitempty"`
 }
 
-func groupsIfShortEnough(groups []pattern.Pattern) []pattern.Pattern {
+func groupPatternsOrNilIfTooLong(groups []pattern.Pattern) []pattern.Pattern {
 	const maxBytes = 256
 	if encoded, _ := json.Marshal(groups); len(encoded) > maxBytes { // it cannot fail
 		return nil
@@ -115,7 +115,7 @@ func (a *App) logAndAuditRules(p *rules.Policy, set *rules.Set) {
 			DryRun: p.IsDry(&r),
 			Note:   r.Note,
 			Until:  r.Until.UTC(),
-			Groups: groupsIfShortEnough(r.Match.Group),
+			Groups: groupPatternsOrNilIfTooLong(r.Match.Group),
 		}
 
 		encoded, _ := json.Marshal(one) // cannot fail

@@ -12,8 +12,8 @@ import (
 	"github.com/ackproxy/ackproxy/policy/audit"
 )
 
-// serveSinks says where the audit log is. The caller reads it there, with its own rights.
-func (a *App) serveSinks(w http.ResponseWriter, _ *http.Request) {
+// serveAuditSinkLocations says where the audit log is. The caller reads it there, with its own rights.
+func (a *App) serveAuditSinkLocations(w http.ResponseWriter, _ *http.Request) {
 	var places source.Sinks
 	for _, s := range a.config.Audit.Sinks {
 		switch s.Type {

@@ -59,7 +59,7 @@ func TestStatusLinesInAnHour(t *testing.T) {
 
 func TestPauseThatReplacesAnother(t *testing.T) {
 	t.Parallel()
-	var set pauseSet
+	var set activeFetchLimits
 	report := func(kind, reason string, from int64, limit event.FetchLimit) {
 		set.applyLimitEvent(&event.Control{Kind: kind, Reason: reason, From: time.Unix(from, 0), Limit: &limit})
 	}
@@ -83,7 +83,7 @@ func TestPauseThatReplacesAnother(t *testing.T) {
 
 func TestGroupIsSlowedOnlyWhileAPositionIsUnstored(t *testing.T) {
 	t.Parallel()
-	var set pauseSet
+	var set activeFetchLimits
 	unstored := &event.Positions{Unstored: []event.TopicPartitions{{Topic: "orders", Partitions: []int32{1}}}}
 	for _, step := range []struct {
 		positions *event.Positions

@@ -11,7 +11,7 @@ import (
 )
 
 // groupStatuses returns the confirmed groups, those with a limit first.
-func (a *App) groupStatuses(withHeld func(*proxystatus.Group) bool) []proxystatus.Group {
+func (a *App) groupStatuses(includeHeldRecords func(*proxystatus.Group) bool) []proxystatus.Group {
 	limited := []proxystatus.Group{}
 	others := []proxystatus.Group{}
 	held := map[string]*proxystatus.Held{}
@@ -23,7 +23,7 @@ func (a *App) groupStatuses(withHeld func(*proxystatus.Group) bool) []proxystatu
 			}
 		}
 
-		if withHeld(&g) {
+		if includeHeldRecords(&g) {
 			g.Held = &proxystatus.Held{Members: confirmed.Members, NoFetch: confirmed.HeartbeatsOnly}
 			held[g.Name] = g.Held
 		}

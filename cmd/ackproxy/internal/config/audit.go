@@ -88,8 +88,9 @@ func (a *Audit) PrintsUnsent() bool { return a.Stdout == stdoutUnsent && !a.hasS
 // UsesEnvelope reports whether standard output gets each audit event in an envelope.
 func (a *Audit) UsesEnvelope() bool { return a.Format == "envelope" }
 
-// dropDefaultSink applies audit.stdout. Without a topic, the default sink stays, or there would be no log.
-func (l *loader) dropDefaultSink() {
+// dropDefaultStdoutSinkIfFallbackOnly applies audit.stdout. Without a topic, the default sink stays, or there would be
+// no log.
+func (l *loader) dropDefaultStdoutSinkIfFallbackOnly() {
 	a := &l.config.Audit
 	_, chosen := l.origins["audit.sinks"]
 	if a.Stdout == stdoutUnsent && !chosen && a.hasSink(audit.Kafka) {

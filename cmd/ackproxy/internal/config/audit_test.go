@@ -17,7 +17,8 @@ func TestExtraSink(t *testing.T) {
 	} {
 		got, r := Load(Sources{Environ: []string{"ACKPROXY_AUDIT_EXTRA_SINK=" + c.extra}, Audit: []string{c.flag}})
 		if fmt.Sprint(got.Audit.Sinks, len(r.Problems)) != c.want {
-			t.Errorf("case %v: got sinks %v and problems %v, want sinks and problem count %s", c, got.Audit.Sinks, r.Problems, c.want)
+			t.Errorf("case %v: got sinks %v and problems %v, want sinks and problem count %s",
+				c, got.Audit.Sinks, r.Problems, c.want)
 		}
 	}
 }
@@ -38,7 +39,8 @@ func TestStdoutUnsent(t *testing.T) {
 			Audit:   c.flags,
 		})
 		if fmt.Sprint(got.Audit.Sinks, got.Audit.PrintsUnsent()) != c.want || r.Problems != nil {
-			t.Errorf("case %v: got sinks %v, PrintsUnsent %v and problems %v, want %s and no problems", c, got.Audit.Sinks, got.Audit.PrintsUnsent(), r.Problems, c.want)
+			t.Errorf("case %v: got sinks %v, PrintsUnsent %v and problems %v, want %s and no problems",
+				c, got.Audit.Sinks, got.Audit.PrintsUnsent(), r.Problems, c.want)
 		}
 	}
 }

@@ -25,7 +25,8 @@ func TestExtraPolicy(t *testing.T) {
 		problems := strings.Join(lines(r.Problems), "\n")
 		if fmt.Sprint(names) != c.names || !strings.HasPrefix(problems, c.problem) ||
 			(problems == "") != (c.problem == "") {
-			t.Errorf("case %+v: got policies %v and problems %q, want %s and %q", c, names, problems, c.names, c.problem)
+			t.Errorf("case %+v: got policies %v and problems %q, want %s and %q",
+				c, names, problems, c.names, c.problem)
 		}
 	}
 }
@@ -42,7 +43,8 @@ func TestOwnPolicyKeepsPayloadOfExtraPolicy(t *testing.T) {
 				Builtins: builtins,
 			})
 		if len(got.Policies) != 1 || string(got.Policies[0].Config) != want {
-			t.Errorf("%q: got %d policies, the first with %s, want one with %s", own, len(got.Policies), got.Policies[0].Config, want)
+			t.Errorf("%q: got %d policies, the first with %s, want one with %s",
+				own, len(got.Policies), got.Policies[0].Config, want)
 		}
 	}
 }

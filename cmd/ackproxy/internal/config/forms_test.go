@@ -25,7 +25,8 @@ func TestFormsOfAFile(t *testing.T) {
 	} {
 		for name, form := range filestest.Forms(text) {
 			if got, r := load(t, string(form), Sources{}); !reflect.DeepEqual(got, want) || len(r.Problems) > 0 {
-				t.Errorf("%s of %q: got upstream %v, state.dir %q and problems %v, want the same as from the clean file", name, text, got.Upstream.Bootstrap, got.State.Dir, lines(r.Problems))
+				t.Errorf("%s of %q: got upstream %v, state.dir %q and problems %v, want the same as from the clean file",
+					name, text, got.Upstream.Bootstrap, got.State.Dir, lines(r.Problems))
 			}
 		}
 	}
@@ -103,7 +104,8 @@ func TestLiteralDirectoryStaysInUse(t *testing.T) {
 		c, r := Load(Sources{File: "c.yaml", Environ: environ})
 		if c.State.Dir != "${D}/ackproxy" || len(r.Problems) > 0 ||
 			!strings.Contains(fmt.Sprint(lines(r.Warnings)), "stays in use") {
-			t.Errorf("got state.dir %q and report %+v, want ${D}/ackproxy and a warning that it stays in use", c.State.Dir, r)
+			t.Errorf("got state.dir %q and report %+v, want ${D}/ackproxy and a warning that it stays in use",
+				c.State.Dir, r)
 		}
 	}
 }

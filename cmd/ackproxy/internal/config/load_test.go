@@ -212,7 +212,8 @@ func TestPrecedence(t *testing.T) {
 		t.Fatalf("got problems %v and warnings %v, want none", lines(r.Problems), lines(r.Warnings))
 	}
 	if c.Drain.Timeout != 2*time.Second || c.Log.Level != "error" || c.Listen.BrokerPorts.Base != 3000 {
-		t.Errorf("got drain timeout %v, log level %v and base port %v, want 2s, error and 3000", c.Drain.Timeout, c.Log.Level, c.Listen.BrokerPorts.Base)
+		t.Errorf("got drain timeout %v, log level %v and base port %v, want 2s, error and 3000",
+			c.Drain.Timeout, c.Log.Level, c.Listen.BrokerPorts.Base)
 	}
 	if !slices.Equal(c.Upstream.Bootstrap, []settings.HostPort{"env:1", "env:2"}) {
 		t.Errorf("upstream: got %v, want [env:1 env:2]", c.Upstream.Bootstrap)
@@ -289,7 +290,8 @@ func TestEnvironmentHints(t *testing.T) {
 		_, r := load(t, "", Sources{Environ: []string{variable}})
 		if got := strings.Join(lines(r.Warnings), "\n"); !strings.HasSuffix(got, want) || (got == "") != (want == "") ||
 			len(r.Problems) > 0 {
-			t.Errorf("%s: got warnings %q and problems %v, want the suffix %q and no problems", variable, got, lines(r.Problems), want)
+			t.Errorf("%s: got warnings %q and problems %v, want the suffix %q and no problems",
+				variable, got, lines(r.Problems), want)
 		}
 	}
 }
@@ -316,7 +318,8 @@ func TestAuditFlagReplacesSinks(t *testing.T) {
 	} {
 		got, r := load(t, "audit: {sinks: [{type: file, path: /a}]}\n", Sources{Audit: c.flags})
 		if len(r.Problems) > 0 || !slices.Equal(got.Audit.Sinks, c.want) {
-			t.Errorf("--audit %v: got sinks %v and problems %v, want %v and no problems", c.flags, got.Audit.Sinks, lines(r.Problems), c.want)
+			t.Errorf("--audit %v: got sinks %v and problems %v, want %v and no problems",
+				c.flags, got.Audit.Sinks, lines(r.Problems), c.want)
 		}
 	}
 }

@@ -116,11 +116,11 @@ func (b *budgets) listActive() []budget {
 }
 
 // readBudgets returns the budgets of the configuration, or with defaults those that it would have if none were set.
-func (l *loader) readBudgets(defaults bool) *budgets {
+func (l *loader) readBudgets(useDefaults bool) *budgets {
 	usual := Defaults().Protocol
 	defaultDLQ, _ := dlq.ParseWithUpstream(nil, l.config.Upstream.Client()) // the defaults are valid
 	read := func(path string, set bool, value, otherwise int64) budget {
-		if set && !defaults {
+		if set && !useDefaults {
 			return budget{path: path, bytes: value, isExplicit: true}
 		}
 		return budget{path: path, bytes: otherwise}

@@ -39,7 +39,7 @@ func ReadMemoryLimit() (MemoryLimit, error) {
 }
 
 // memoryLimit takes the value of GOMEMLIMIT: 0 if it is not set, and math.MaxInt64 if it is off.
-func memoryLimit(cgroup memlimit.Provider, variable int64) (limit MemoryLimit, err error) {
+func memoryLimit(cgroup memlimit.Provider, goMemLimit int64) (limit MemoryLimit, err error) {
 	bytes, err := cgroup()
 	switch {
 	case errors.Is(err, memlimit.ErrNoLimit), errors.Is(err, memlimit.ErrNoCgroup),
@@ -49,12 +49,12 @@ func memoryLimit(cgroup memlimit.Provider, variable int64) (limit MemoryLimit, e
 		limit = ContainerLimit(int64(bytes))
 	}
 
-	variableIsLimit := variable > 0 && variable < math.MaxInt64
-	if variableIsLimit && (limit.Go == 0 || variable < limit.Go) {
-		limit = MemoryLimit{Go: variable}
+	variableIsLimit := goMemLimit > 0 && goMemLimit < math.MaxInt64
+	if variableIsLimit && (limit.Go == 0 || goMemLimit < limit.Go) {
+		limit = MemoryLimit{Go: goMemLimit}
 	}
 
-	limit.Overridden = variable > 0
+	limit.Overridden = goMemLimit > 0
 	return limit, err
 }
 

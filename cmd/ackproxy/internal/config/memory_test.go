@@ -62,7 +62,8 @@ func TestBudgetsFitEveryLimit(t *testing.T) {
 			}
 
 			if sum > ContainerLimit(limit*mib).bytesForBudgets() || warnings != "" {
-				t.Errorf("%q in %d MiB: got budgets of %d MiB and warnings %q, want them to fit without warnings", text, limit, sum/mib, warnings)
+				t.Errorf("%q in %d MiB: got budgets of %d MiB and warnings %q, want them to fit without warnings",
+					text, limit, sum/mib, warnings)
 			}
 		}
 	}
@@ -73,7 +74,8 @@ func TestBudgetsThatFitStay(t *testing.T) {
 		c, letters, _ := fit(t, text, limit)
 		if c.Protocol != Defaults().Protocol || c.Memory.Lowered != nil ||
 			len(letters) > 0 && (letters[0].MaxRecord != 32*mib || c.Policies[0].Timeout != 0) {
-			t.Errorf("%q in %d MiB: got protocol %+v and memory %+v, want unchanged budgets and timeout", text, limit, c.Protocol, c.Memory)
+			t.Errorf("%q in %d MiB: got protocol %+v and memory %+v, want unchanged budgets and timeout",
+				text, limit, c.Protocol, c.Memory)
 		}
 	}
 
@@ -81,7 +83,8 @@ func TestBudgetsThatFitStay(t *testing.T) {
 	if c, _, warnings := fit(t, withDLQ("cluster: {bootstrap: [k:1]}"),
 		512); c.Protocol.KeepRecords <= defaultFetchBytes || c.Protocol.MaxBuffered/4 <= defaultFetchBytes ||
 		warnings != "" {
-		t.Errorf("in 512 MiB: got protocol %+v and warnings %q, want budgets above a default fetch and no warnings", c.Protocol, warnings)
+		t.Errorf("in 512 MiB: got protocol %+v and warnings %q, want budgets above a default fetch and no warnings",
+			c.Protocol, warnings)
 	}
 }
 
@@ -123,7 +126,8 @@ func TestBudgetsThatCannotFit(t *testing.T) {
 
 	c, letters, _ := fit(t, "protocol: {max_buffered: 256MiB}\n"+withDLQ(""), 256)
 	if c.Protocol.MaxBuffered != 256*mib || letters[0].MaxRecord < 8*mib {
-		t.Errorf("got max_buffered %d and max_record %d, want 256 MiB and at least 8 MiB", c.Protocol.MaxBuffered, letters[0].MaxRecord)
+		t.Errorf("got max_buffered %d and max_record %d, want 256 MiB and at least 8 MiB",
+			c.Protocol.MaxBuffered, letters[0].MaxRecord)
 	}
 }
 
@@ -176,7 +180,8 @@ func TestMemoryLimit(t *testing.T) {
 
 	torn := errors.New("a torn file")
 	if got, err := memoryLimit(failing(torn), 700*mib); got.Go != 700*mib || !errors.Is(err, torn) {
-		t.Errorf("memoryLimit with an unreadable cgroup: got %#v and error %v, want 700 MiB and the read error", got, err)
+		t.Errorf("memoryLimit with an unreadable cgroup: got %#v and error %v, want 700 MiB and the read error",
+			got, err)
 	}
 }
 
@@ -186,7 +191,8 @@ func TestStockPluginSharesTheLimit(t *testing.T) {
 		m := c.Memory
 		fits := m.Stock["a"] > letters[0].MostMemory() && m.Proxy > c.Protocol.MaxBuffered+c.Protocol.KeepRecords
 		if !fits || m.Proxy+m.Stock["a"] != ContainerLimit(limit*mib).Go || warnings != "" {
-			t.Errorf("in %d MiB: got %+v and warnings %q, want shares that cover their budgets and add up to the limit", limit, m, warnings)
+			t.Errorf("in %d MiB: got %+v and warnings %q, want shares that cover their budgets and add up to the limit",
+				limit, m, warnings)
 		}
 	}
 }

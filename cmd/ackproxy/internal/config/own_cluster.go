@@ -52,7 +52,7 @@ func (c *Config) internalClientClusters() (all []kafkaclient.Cluster) {
 // OwnCertificates returns the distinct TLS settings with which ackproxy's own connections present a client
 // certificate, except the certificate of upstream.tls. more has clusters that are not in the configuration.
 func (c *Config) OwnCertificates(more ...kafkaclient.Cluster) (all []kafkaclient.TLS) {
-	for _, cluster := range slices.Concat(c.internalClientClusters(), c.routingClusters(), more) {
+	for _, cluster := range slices.Concat(c.internalClientClusters(), c.additionalDLQClusters(), more) {
 		hasCertificate := cluster.TLS != nil && cluster.TLS.Cert != ""
 		if hasCertificate && cluster.TLS.Cert != c.Upstream.TLS.Cert && !slices.Contains(all, *cluster.TLS) {
 			all = append(all, *cluster.TLS)
@@ -61,8 +61,8 @@ func (c *Config) OwnCertificates(more ...kafkaclient.Cluster) (all []kafkaclient
 	return all
 }
 
-// routingClusters returns the additional clusters of the DLQ policies.
-func (c *Config) routingClusters() (all []kafkaclient.Cluster) {
+// additionalDLQClusters returns the additional clusters of the DLQ policies.
+func (c *Config) additionalDLQClusters() (all []kafkaclient.Cluster) {
 	for _, p := range c.Policies {
 		if p.Origin() != "dlq" {
 			continue

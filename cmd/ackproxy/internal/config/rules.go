@@ -66,7 +66,7 @@ func (l *loader) checkRules() {
 
 		c, _ := rules.ParseConfig(p.Config) // checkPolicies reports the errors
 		l.checkRulesFile(p, c.File, policySettingPath(i, "config.file"))
-		l.checkRecordsKept(c.Rules)
+		l.checkKeepRecordsIsSetForRules(c.Rules)
 	}
 }
 
@@ -87,7 +87,7 @@ func (l *loader) checkRulesFile(p Policy, file, path string) {
 		}
 		l.report.Problems = append(l.report.Problems, ProblemsIn(file, found.All)...)
 		l.report.Warnings = append(l.report.Warnings, ProblemsIn(file, found.Warnings)...)
-		l.checkRecordsKept(all)
+		l.checkKeepRecordsIsSetForRules(all)
 	}
 
 	if !l.lastGoodRules || len(l.report.Problems) == before {
@@ -106,7 +106,7 @@ func (l *loader) checkRulesFile(p Policy, file, path string) {
 	}
 }
 
-func (l *loader) checkRecordsKept(all []rules.Rule) {
+func (l *loader) checkKeepRecordsIsSetForRules(all []rules.Rule) {
 	const path = "protocol.keep_records"
 	for _, r := range all {
 		if r.Match.ReadsRecords() && l.config.Protocol.KeepRecords == 0 {

@@ -14,6 +14,7 @@ func TestSocketsWithAReadOnlyRoot(t *testing.T) {
 	t.Chdir("/proc")
 	spec := c.PluginSpec(Policy{Name: "p", Plugin: Plugin{Stock: "endpoints"}}, "")
 	if mistakes := spec.Check(); len(mistakes) > 0 || spec.SocketDir != c.State.Dir {
-		t.Errorf("got socket directory %q and errors %v, want the state directory and no errors", spec.SocketDir, mistakes)
+		t.Errorf("got socket directory %q and errors %v, want the state directory and no errors",
+			spec.SocketDir, mistakes)
 	}
 }

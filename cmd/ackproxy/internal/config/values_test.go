@@ -15,7 +15,8 @@ func TestSettings(t *testing.T) {
 		if s.Default != "" {
 			c, r := Load(Sources{Environ: []string{s.Env + "=" + s.Default}})
 			if len(r.Problems) > 0 || !reflect.DeepEqual(c, Defaults()) {
-				t.Errorf("%s=%s: got problems %v and %+v, want no problems and the defaults", s.Env, s.Default, lines(r.Problems), c)
+				t.Errorf("%s=%s: got problems %v and %+v, want no problems and the defaults",
+					s.Env, s.Default, lines(r.Problems), c)
 			}
 		}
 
@@ -29,7 +30,8 @@ func TestSettings(t *testing.T) {
 		alone := strings.Contains(s.Path, ".tls.") && len(r.Problems) == 1 &&
 			strings.Contains(r.Problems[0].Problem, "TLS")
 		if !alone && (len(r.Problems) != 1 || r.Problems[0].Key != s.Env) || r.Problems[0].Hint == "" {
-			t.Errorf("invalid %s: got problems %v, want one that names the variable and has a hint; configuration: %+v", s.Env, lines(r.Problems), c)
+			t.Errorf("invalid %s: got problems %v, want one that names the variable and has a hint; configuration: %+v",
+				s.Env, lines(r.Problems), c)
 		}
 	}
 

@@ -171,7 +171,8 @@ func (p *pod) hasBrokerInArgsOrInitContainer() bool {
 }
 
 func (p *pod) hasUnchangedTLSProtocol(c object) bool {
-	if p.redirectsSpring(c) { // its protocol may be in a Secret, or not be the one in ackproxy.io/protocol-variable
+	// its protocol may be in a Secret, or not be the one in ackproxy.io/protocol-variable
+	if p.shouldRedirectSpringBootstrap(c) {
 		changed := p.protocolsByVariable(c)
 		for name, v := range p.resolveEnv(c) {
 			if v.entry == nil && tlsProtocol.MatchString(v.value) && changed[name] == "" {

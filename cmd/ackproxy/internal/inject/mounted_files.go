@@ -12,7 +12,7 @@ func (p *pod) mountedFileWarnings() []string {
 	unused := regexp.MustCompile(`(?m)^\s*#.*|\$\{` + regexp.QuoteMeta(p.bootstrapVariable) + `:[^}]*\}`)
 	var files []string
 	for _, c := range p.containers {
-		overridesSpringFiles := p.bootstrapVariable == springVariable || p.redirectsSpring(c) ||
+		overridesSpringFiles := p.bootstrapVariable == springVariable || p.shouldRedirectSpringBootstrap(c) ||
 			p.resolveEnv(c)[springVariable].value == "$("+p.bootstrapVariable+")"
 		for _, mount := range objectList(c["volumeMounts"]) {
 			volume := lastOrNil(filterByName(p.spec["volumes"], stringField(mount, "name")))

@@ -25,7 +25,7 @@ func isGeneralSpringProtocol(name string) bool {
 // springMayKeepTLS reports whether redirecting Spring's general address could lead a client with TLS to the sidecar's
 // plaintext port, although the user has chosen another variable. The template inject.springTLS decides the same.
 func (p *pod) springMayKeepTLS(container object) bool {
-	if p.ackproxyAnnotation("variable") == "" || p.sidecarServesTLS() || !p.redirectsSpring(container) {
+	if p.ackproxyAnnotation("variable") == "" || p.sidecarServesTLS() || !p.shouldRedirectSpringBootstrap(container) {
 		return false
 	}
 

@@ -27,7 +27,7 @@ func (p *pod) replaceUpstreams(entries ...any) {
 // upstreamComesFromEnvFrom reports whether the sidecar takes Kafka's address from the application's envFrom.
 func (p *pod) upstreamComesFromEnvFrom() bool {
 	entries := p.upstreamEnvEntries()
-	only := p.envFromSources()
+	only := p.bootstrapKeyRefsInEnvFrom()
 	return len(entries) > 1 ||
 		(len(entries) == 1 && len(only) == 1 && equalJSON(entries[0]["valueFrom"], asRequiredKeyRef(only[0])))
 }
@@ -46,12 +46,13 @@ func (p *pod) setUpstream() {
 		e["name"] = upstreamVariable
 		p.replaceUpstreams(e)
 	case !p.alreadyInjected || p.upstreamComesFromEnvFrom():
-		p.replaceUpstreams(p.envFromEntries()...)
+		p.replaceUpstreams(p.upstreamEntriesForEnvFrom()...)
 	}
 }
 
-// envFromSources returns a valueFrom for each source that may have the address. Of two equal ones, the last stays.
-func (p *pod) envFromSources() (all []object) {
+// bootstrapKeyRefsInEnvFrom returns a valueFrom for each source that may have the address. Of two equal ones, the last
+// stays.
+func (p *pod) bootstrapKeyRefsInEnvFrom() (all []object) {
 	for _, c := range p.containers {
 		for _, source := range envFromKeyRefs(c, p.bootstrapVariable) {
 			all = slices.DeleteFunc(all, func(earlier object) bool { return equalJSON(earlier, source) })
@@ -70,11 +71,11 @@ func asRequiredKeyRef(source object) object {
 	return source
 }
 
-// envFromEntries returns the sidecar's variables for an address that comes by envFrom. Server-side apply refuses a name
-// that is there twice. So several sources get numbered variables, of which ackproxy takes the last that is set. If none
-// is, ackproxy refuses the entry without a number, whose value is the name of the missing variable.
-func (p *pod) envFromEntries() (env []any) {
-	all := p.envFromSources()
+// upstreamEntriesForEnvFrom returns the sidecar's variables for an address that comes by envFrom. Server-side apply
+// refuses a name that is there twice. So several sources get numbered variables, of which ackproxy takes the last that
+// is set. If none is, ackproxy refuses the entry without a number, whose value is the name of the missing variable.
+func (p *pod) upstreamEntriesForEnvFrom() (env []any) {
+	all := p.bootstrapKeyRefsInEnvFrom()
 	switch len(all) {
 	case 0:
 		return nil

@@ -30,25 +30,25 @@ type Selection struct {
 func (f *follower) readBacklog(ctx context.Context, snap *snapshot) error {
 	add := func(r *kgo.Record) { f.addRecordToBatch(ctx, r) }
 	if f.Select == nil {
-		first := slices.Clone(snap.end)
-		for p := range first {
-			first[p] -= f.Backlog
+		startOffsets := slices.Clone(snap.end)
+		for p := range startOffsets {
+			startOffsets[p] -= f.Backlog
 		}
-		return f.topic.readMergedByTime(ctx, snap, first, add)
+		return f.topic.readMergedByTime(ctx, snap, startOffsets, add)
 	}
 
-	first, err := f.topic.offsetsAt(ctx, snap, f.Select.Since.Add(-clockMargin))
+	startOffsets, err := f.topic.offsetsAt(ctx, snap, f.Select.Since.Add(-clockMargin))
 	if err != nil {
 		return err
 	}
 	if f.Select.Last < 0 {
-		return f.topic.readMergedByTime(ctx, snap, first, add)
+		return f.topic.readMergedByTime(ctx, snap, startOffsets, add)
 	}
 
-	matches, err := f.findLastMatches(ctx, snap, first)
+	matches, err := f.findLastMatches(ctx, snap, startOffsets)
 	if err == nil && f.Select.Revised != nil && f.Select.Revised() {
 		counted := f.Skipped // the second search reads the same records
-		matches, err = f.findLastMatches(ctx, snap, first)
+		matches, err = f.findLastMatches(ctx, snap, startOffsets)
 		f.Skipped = counted
 	}
 
@@ -68,13 +68,13 @@ type unreadRange struct {
 
 // findLastMatches returns the last matching records, oldest first. It reads backwards, always in the partition with the
 // newest unread records, until these are older than enough matches.
-func (f *follower) findLastMatches(ctx context.Context, snap *snapshot, first []int64) ([]*kgo.Record, error) {
+func (f *follower) findLastMatches(ctx context.Context, snap *snapshot, startOffsets []int64) ([]*kgo.Record, error) {
 	const minStep, maxStep = 256, 16 << 10
 	var parts []*unreadRange
 	for p := range snap.partitionCount() {
 		parts = append(parts, &unreadRange{
 			partition: p,
-			first:     max(first[p], snap.start[p]),
+			first:     max(startOffsets[p], snap.start[p]),
 			end:       snap.end[p],
 			step:      minStep,
 		})

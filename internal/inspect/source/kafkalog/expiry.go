@@ -7,10 +7,15 @@ import (
 	"github.com/ackproxy/ackproxy/internal/util/times"
 )
 
-// expiryHorizon returns the time until which records of the partitions first to last may have expired, or zero if none
-// has. It goes by the first record that each partition still has. The settings of the topic say nothing about the past.
-func (t *Topic) expiryHorizon(ctx context.Context, snap *snapshot, first, last int32) (until time.Time, err error) {
-	for p := first; p <= min(last, snap.partitionCount()-1); p++ {
+// retentionDeletedUntil returns the time until which records of the partitions first to last may have expired, or zero
+// if none has. It goes by the first record that each partition still has. The settings of the topic say nothing about
+// the past.
+func (t *Topic) retentionDeletedUntil(
+	ctx context.Context,
+	snap *snapshot,
+	firstPartition, lastPartition int32,
+) (until time.Time, err error) {
+	for p := firstPartition; p <= min(lastPartition, snap.partitionCount()-1); p++ {
 		start := snap.start[p]
 		if start == 0 {
 			continue

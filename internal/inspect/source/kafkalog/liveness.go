@@ -73,20 +73,20 @@ func (t *Topic) ReadLivenessAfter(
 	}
 
 	scan := LivenessScan{Now: now, Since: now.Add(-period)}
-	first, err := t.offsetsAt(ctx, index, scan.Since.Add(-2*audittopic.StatusEvery))
+	startOffsets, err := t.offsetsAt(ctx, index, scan.Since.Add(-2*audittopic.StatusEvery))
 	if err != nil {
 		return LivenessScan{}, err
 	}
 
-	continues := earlier.index == index.id && len(earlier.ends) == len(first)
+	continues := earlier.index == index.id && len(earlier.ends) == len(startOffsets)
 	if continues {
-		first = earlier.ends
+		startOffsets = earlier.ends
 	}
 
 	var skipped Skipped
 	add := func(r *kgo.Record) { collector.AddEntry(skipped.decodeIndexEntry(r), r.Timestamp) }
 	for p := range audittopic.HeartbeatPartition(index.partitionCount()) + 1 {
-		entries := t.newCursor(index, p, first[p], math.MaxInt64)
+		entries := t.newCursor(index, p, startOffsets[p], math.MaxInt64)
 		entries.maxBytes = heartbeatFetchBytes
 		if err := entries.forEachRecord(ctx, add); err != nil {
 			return LivenessScan{}, err
@@ -94,7 +94,7 @@ func (t *Topic) ReadLivenessAfter(
 	}
 
 	if collector.HasUnknownRelease() && !continues {
-		err = t.newCursor(index, audittopic.CommonPartition, 0, first[audittopic.CommonPartition]).
+		err = t.newCursor(index, audittopic.CommonPartition, 0, startOffsets[audittopic.CommonPartition]).
 			forEachRecord(ctx, add)
 	}
 

@@ -32,7 +32,7 @@ func (f *Found) Neighbours(ctx context.Context, groups []string, visit func(line
 		spans := slices.DeleteFunc(slices.Clone(s.partitionSpans), func(span *audittopic.Span) bool {
 			return span.Group != group || !s.topicIDs[span.TopicID]
 		})
-		ranges = append(ranges, chooseNeighbourRanges(spans, s.Offset, maxNeighbours/int64(len(groups)))...)
+		ranges = append(ranges, chooseLogRangesNearOffset(spans, s.Offset, maxNeighbours/int64(len(groups)))...)
 	}
 
 	slices.SortFunc(ranges, func(a, b logRange) int { return cmp.Compare(a.first, b.first) })
@@ -54,8 +54,8 @@ func (f *Found) Neighbours(ctx context.Context, groups []string, visit func(line
 	return nil
 }
 
-// chooseNeighbourRanges chooses what to read of one group's spans, which are in the order of their writing.
-func chooseNeighbourRanges(spans []*audittopic.Span, offset, budget int64) (ranges []logRange) {
+// chooseLogRangesNearOffset chooses what to read of one group's spans, which are in the order of their writing.
+func chooseLogRangesNearOffset(spans []*audittopic.Span, offset, budget int64) (ranges []logRange) {
 	if len(spans) == 0 {
 		return nil
 	}

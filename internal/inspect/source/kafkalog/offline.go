@@ -56,13 +56,13 @@ func (f *follower) refreshOfflinePartitions(ctx context.Context, log, index *kaf
 	}
 
 	if snap := checked[0]; len(f.postponed) > 0 {
-		first, err := f.topic.listOffsets(ctx, snap, max(f.resumeAt.UnixMilli(), 0))
+		startOffsets, err := f.topic.listOffsets(ctx, snap, max(f.resumeAt.UnixMilli(), 0))
 		if err != nil {
 			return err
 		}
 		for p := range f.postponed {
 			if snap.offline[p] == nil && p < snap.partitionCount() {
-				f.next[p] = first[p]
+				f.next[p] = startOffsets[p]
 				delete(f.postponed, p)
 				f.closeConsumer()
 			}

@@ -50,16 +50,16 @@ func (t *Topic) Lines(ctx context.Context, since, until time.Time, visit func(li
 		return c, err
 	}
 
-	first, err := t.narrowSnapshotToPeriod(ctx, log, since, until)
+	startOffsets, err := t.narrowSnapshotToPeriod(ctx, log, since, until)
 	if err != nil {
 		return c, err
 	}
-	if c.Expired, err = t.expiryHorizonInPeriod(ctx, log, first, since); err != nil {
+	if c.Expired, err = t.retentionDeletedUntilInPeriod(ctx, log, startOffsets, since); err != nil {
 		return c, err
 	}
 
 	f := newDeduplicator()
-	err = t.readMergedByTime(ctx, log, first, func(r *kgo.Record) {
+	err = t.readMergedByTime(ctx, log, startOffsets, func(r *kgo.Record) {
 		if line := f.eventIfNew(r); line != nil {
 			visit(line)
 		}
@@ -86,7 +86,7 @@ func (t *Topic) narrowSnapshotToPeriod(
 	ctx context.Context,
 	snap *snapshot,
 	since, until time.Time,
-) (first []int64, err error) {
+) (startOffsets []int64, err error) {
 	if !until.IsZero() {
 		end, err := t.offsetsAt(ctx, snap, until)
 		if err != nil {
@@ -99,15 +99,15 @@ func (t *Topic) narrowSnapshotToPeriod(
 	return t.offsetsAt(ctx, snap, since)
 }
 
-// expiryHorizonInPeriod returns the time until which records may have expired, if that is after since.
-func (t *Topic) expiryHorizonInPeriod(
+// retentionDeletedUntilInPeriod returns the time until which records may have expired, if that is after since.
+func (t *Topic) retentionDeletedUntilInPeriod(
 	ctx context.Context,
 	snap *snapshot,
-	first []int64,
+	startOffsets []int64,
 	since time.Time,
 ) (until time.Time, err error) {
 	for p := range snap.partitionCount() {
-		if snap.start[p] == 0 || first[p] > snap.start[p] { // it has lost nothing, or still has older records
+		if snap.start[p] == 0 || startOffsets[p] > snap.start[p] { // it has lost nothing, or still has older records
 			continue
 		}
 		oldest, err := t.newCursor(snap, p, snap.start[p], snap.start[p]+1).peek(ctx)
@@ -216,7 +216,7 @@ const silenceLookBack = time.Hour
 // readProxyRuns returns the runs of a period, and narrows the index to it. It also reads the control events: a last
 // heartbeat is tried only once, but a stop or a start event reaches the topic even through the next run.
 func (t *Topic) readProxyRuns(ctx context.Context, index *snapshot, since, until time.Time) (*roster.Runs, error) {
-	first, err := t.narrowSnapshotToPeriod(ctx, index, since, until)
+	startOffsets, err := t.narrowSnapshotToPeriod(ctx, index, since, until)
 	if err != nil {
 		return nil, err
 	}
@@ -243,7 +243,7 @@ func (t *Topic) readProxyRuns(ctx context.Context, index *snapshot, since, until
 	}
 
 	for p := range audittopic.HeartbeatPartition(index.partitionCount()) + 1 {
-		if err := t.newCursor(index, p, first[p], index.end[p]).forEachRecord(ctx, add); err != nil {
+		if err := t.newCursor(index, p, startOffsets[p], index.end[p]).forEachRecord(ctx, add); err != nil {
 			return nil, err
 		}
 	}

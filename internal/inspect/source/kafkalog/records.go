@@ -26,7 +26,7 @@ func (t *Topic) Records(ctx context.Context, since time.Time, visit func(*kgo.Re
 		return Visited{}, err
 	}
 
-	first, err := t.offsetsAt(ctx, snap, since)
+	startOffsets, err := t.offsetsAt(ctx, snap, since)
 	if err != nil {
 		return Visited{}, err
 	}
@@ -34,8 +34,8 @@ func (t *Topic) Records(ctx context.Context, since time.Time, visit func(*kgo.Re
 	v := Visited{TopicID: audittopic.FormatTopicID(snap.id)}
 	var cursors []*cursor // all at once, so that the progress has its total
 	for p := range snap.partitionCount() {
-		v.Older += max(first[p]-snap.start[p], 0)
-		cursors = append(cursors, t.newCursor(snap, p, first[p], math.MaxInt64))
+		v.Older += max(startOffsets[p]-snap.start[p], 0)
+		cursors = append(cursors, t.newCursor(snap, p, startOffsets[p], math.MaxInt64))
 	}
 
 	for _, c := range cursors {

@@ -34,7 +34,7 @@ type proxyRun struct {
 	nearRecord   bool      // one of its spans has the record
 }
 
-func (s *search) getOrAddRun(id string) *proxyRun {
+func (s *recordSearch) getOrAddRun(id string) *proxyRun {
 	if s.streams[id] == nil {
 		s.streams[id] = &proxyRun{Run: s.runs.GetOrAdd(id)}
 	}
@@ -42,7 +42,7 @@ func (s *search) getOrAddRun(id string) *proxyRun {
 }
 
 // readHeartbeats reads the newest heartbeats, and those from the time of the record's last event.
-func (s *search) readHeartbeats(ctx context.Context) error {
+func (s *recordSearch) readHeartbeats(ctx context.Context) error {
 	const window = audittopic.SilentAfter
 	if s.index == nil {
 		return nil
@@ -58,8 +58,8 @@ func (s *search) readHeartbeats(ctx context.Context) error {
 
 // readHeartbeatsInPeriod reads the heartbeats of a period. It begins with the first heartbeat at or after from, so that
 // an outage of the cluster does not make all proxies look dead.
-func (s *search) readHeartbeatsInPeriod(ctx context.Context, from time.Time, length time.Duration) error {
-	first, err := s.topic.offsetsAt(ctx, s.index, from)
+func (s *recordSearch) readHeartbeatsInPeriod(ctx context.Context, from time.Time, length time.Duration) error {
+	startOffsets, err := s.topic.offsetsAt(ctx, s.index, from)
 	if err != nil {
 		return err
 	}
@@ -71,7 +71,7 @@ func (s *search) readHeartbeatsInPeriod(ctx context.Context, from time.Time, len
 	}
 
 	for _, p := range partitions {
-		c := s.topic.newCursor(s.index, p, first[p], math.MaxInt64)
+		c := s.topic.newCursor(s.index, p, startOffsets[p], math.MaxInt64)
 		r, err := c.peek(ctx)
 		if r != nil {
 			err = s.readHeartbeatsUntil(ctx, c, r.Timestamp.Add(length))
@@ -85,7 +85,7 @@ func (s *search) readHeartbeatsInPeriod(ctx context.Context, from time.Time, len
 	return nil
 }
 
-func (s *search) readHeartbeatsUntil(ctx context.Context, c *cursor, until time.Time) error {
+func (s *recordSearch) readHeartbeatsUntil(ctx context.Context, c *cursor, until time.Time) error {
 	for {
 		r, err := c.peek(ctx)
 		if r == nil || !r.Timestamp.Before(until) {
@@ -101,7 +101,7 @@ func (s *search) readHeartbeatsUntil(ctx context.Context, c *cursor, until time.
 
 // findUnresponsiveProxies lists the proxies that are silent at a time, and whose missing events may be about the
 // record.
-func (s *search) findUnresponsiveProxies(ctx context.Context, now time.Time) error {
+func (s *recordSearch) findUnresponsiveProxies(ctx context.Context, now time.Time) error {
 	s.found.End = times.Later(s.found.End, now)
 	s.found.Silent = nil
 	for _, id := range slices.Sorted(maps.Keys(s.streams)) {
@@ -109,7 +109,7 @@ func (s *search) findUnresponsiveProxies(ctx context.Context, now time.Time) err
 		if !run.IsUnresponsive(now, time.Time{}) {
 			continue
 		}
-		if !s.lastEventAt.IsZero() && s.vanishedBeforeLastEvent(run) && !s.servedGroupWithoutEvents(run) {
+		if !s.lastEventAt.IsZero() && s.runVanishedBeforeRecordsLastEvent(run) && !s.servedGroupWithoutEvents(run) {
 			continue
 		}
 		if err := s.learnGroupsOfTopic(ctx); err != nil {
@@ -130,23 +130,23 @@ func (s *search) findUnresponsiveProxies(ctx context.Context, now time.Time) err
 			Groups:     s.replicas.Groups(run.Run),
 			Heard:      cmp.Or(run.LastHeartbeatAt, run.announcedAt, run.LastSeenAt),
 			NearRecord: run.nearRecord,
-			Early:      s.vanishedBeforeLastEvent(run),
+			Early:      s.runVanishedBeforeRecordsLastEvent(run),
 		})
 	}
 
 	return nil
 }
 
-func (s *search) vanishedBeforeLastEvent(run *proxyRun) bool {
+func (s *recordSearch) runVanishedBeforeRecordsLastEvent(run *proxyRun) bool {
 	return !run.nearRecord && run.LastSeenAt.Before(s.lastEventAt.Add(-audittopic.SilentAfter))
 }
 
-func (s *search) servedGroupWithoutEvents(run *proxyRun) bool {
+func (s *recordSearch) servedGroupWithoutEvents(run *proxyRun) bool {
 	return slices.ContainsFunc(run.servedGroups, func(group string) bool { return !s.groupsWithEvents[group] })
 }
 
 // mayServeRecordTopic reports whether a proxy may have served a group that reads the record's topic.
-func (s *search) mayServeRecordTopic(run *proxyRun) bool {
+func (s *recordSearch) mayServeRecordTopic(run *proxyRun) bool {
 	return len(run.servedGroups) > 0 || s.replicas.MayServe(run.Run, func(group string) bool {
 		return s.groupsOfTopic[group]
 	})
@@ -154,7 +154,7 @@ func (s *search) mayServeRecordTopic(run *proxyRun) bool {
 
 // learnGroupsOfTopic reads the rest of the index if the record's partition has no spans. Only other partitions can then
 // tell which groups read the topic.
-func (s *search) learnGroupsOfTopic(ctx context.Context) error {
+func (s *recordSearch) learnGroupsOfTopic(ctx context.Context) error {
 	if len(s.found.GroupStreams) > 0 {
 		return nil
 	}
@@ -172,7 +172,7 @@ func heartbeatSlot(t time.Time) int64 { return t.UnixMilli() / audittopic.Silent
 
 // findLastHeartbeat reads the last heartbeat of a silent proxy, by a binary search over slots. It gives up as soon as a
 // heartbeat shows that the proxy serves only other groups.
-func (s *search) findLastHeartbeat(ctx context.Context, run *proxyRun, now time.Time) error {
+func (s *recordSearch) findLastHeartbeat(ctx context.Context, run *proxyRun, now time.Time) error {
 	alive := heartbeatSlot(cmp.Or(times.Later(run.LastHeartbeatAt, run.announcedAt), run.LastSeenAt))
 	dead := heartbeatSlot(now) + 1
 	for dead-alive > 1 && s.mayServeRecordTopic(run) {
@@ -196,7 +196,7 @@ func (s *search) findLastHeartbeat(ctx context.Context, run *proxyRun, now time.
 	return s.readHeartbeatSlot(ctx, alive)
 }
 
-func (s *search) readHeartbeatSlot(ctx context.Context, n int64) error {
+func (s *recordSearch) readHeartbeatSlot(ctx context.Context, n int64) error {
 	if s.slotsRead[n] {
 		return nil
 	}

@@ -67,14 +67,14 @@ func (t *Topic) View(ctx context.Context) (*View, error) {
 	if err != nil {
 		return nil, err
 	}
-	return v, v.measureExpiry(ctx)
+	return v, v.measureRetentionLoss(ctx)
 }
 
 // Offline names the partitions that could not be read so far, or is empty.
 func (v *View) Offline() string { return describeOfflinePartitions(v.log, v.index) }
 
-func (v *View) measureExpiry(ctx context.Context) error {
-	until, err := v.topic.expiryHorizon(ctx, v.log, 0, v.log.partitionCount()-1)
+func (v *View) measureRetentionLoss(ctx context.Context) error {
+	until, err := v.topic.retentionDeletedUntil(ctx, v.log, 0, v.log.partitionCount()-1)
 	v.Expiry = Expiry{Until: until}
 	for p, start := range v.log.start {
 		v.Expiry.Records += start
@@ -91,13 +91,13 @@ func (v *View) Entries(ctx context.Context, since time.Time, visit func(audittop
 		return nil
 	}
 
-	first, err := v.topic.offsetsAt(ctx, v.index, since)
+	startOffsets, err := v.topic.offsetsAt(ctx, v.index, since)
 	if err != nil {
 		return err
 	}
 
 	for p := int32(0); p <= audittopic.HeartbeatPartition(v.index.partitionCount()); p++ {
-		from := first[p]
+		from := startOffsets[p]
 		if p == audittopic.CommonPartition {
 			from = 0
 		}
@@ -132,11 +132,11 @@ func (v *View) Now(ctx context.Context, newest time.Time) (time.Time, error) {
 
 // HasBefore reports whether the topic has records that were stored before a time.
 func (v *View) HasBefore(ctx context.Context, at time.Time) (bool, error) {
-	first, err := v.topic.offsetsAt(ctx, v.log, at)
+	startOffsets, err := v.topic.offsetsAt(ctx, v.log, at)
 	if err != nil {
 		return false, err
 	}
-	for p, offset := range first {
+	for p, offset := range startOffsets {
 		if min(offset, v.log.end[p]) > v.log.start[p] {
 			return true, nil
 		}
@@ -147,7 +147,7 @@ func (v *View) HasBefore(ctx context.Context, at time.Time) (bool, error) {
 // Scan calls visit for each record that was stored from a time on and before another, oldest first. A zero time is no
 // limit. It stops at the first error of visit.
 func (v *View) Scan(ctx context.Context, from, before time.Time, visit func(*kgo.Record) error) error {
-	first, err := v.topic.offsetsAt(ctx, v.log, from)
+	startOffsets, err := v.topic.offsetsAt(ctx, v.log, from)
 	if err != nil {
 		return err
 	}
@@ -159,21 +159,26 @@ func (v *View) Scan(ctx context.Context, from, before time.Time, visit func(*kgo
 			return err
 		}
 	}
-	return v.readMergedByTime(ctx, first, end, visit)
+	return v.readMergedByTime(ctx, startOffsets, end, visit)
 }
 
 // readMergedByTime reads all partitions from the given offsets, oldest record first.
-func (t *Topic) readMergedByTime(ctx context.Context, snap *snapshot, first []int64, visit func(*kgo.Record)) error {
+func (t *Topic) readMergedByTime(
+	ctx context.Context,
+	snap *snapshot,
+	startOffsets []int64,
+	visit func(*kgo.Record),
+) error {
 	v := &View{topic: t, log: snap, digestsEnd: snap.end}
-	return v.readMergedByTime(ctx, first, snap.end, func(r *kgo.Record) error {
+	return v.readMergedByTime(ctx, startOffsets, snap.end, func(r *kgo.Record) error {
 		visit(r)
 		return nil
 	})
 }
 
-func (v *View) readMergedByTime(ctx context.Context, first, end []int64, visit func(*kgo.Record) error) error {
+func (v *View) readMergedByTime(ctx context.Context, startOffsets, end []int64, visit func(*kgo.Record) error) error {
 	var waiting cursorHeap
-	for p, offset := range first {
+	for p, offset := range startOffsets {
 		c := v.topic.newCursor(v.log, int32(p), offset, end[p])
 		c.maxBytes = min(max(mergeBytes/v.log.partitionCount(), minFetchBytes), fetchBytes)
 		more, err := v.prefetchNextRecord(ctx, c)
@@ -224,7 +229,7 @@ func (v *View) prefetchNextRecord(ctx context.Context, c *cursor) (more bool, er
 	if err != nil {
 		return false, err
 	}
-	if err := v.measureExpiry(ctx); err != nil {
+	if err := v.measureRetentionLoss(ctx); err != nil {
 		return false, err
 	}
 

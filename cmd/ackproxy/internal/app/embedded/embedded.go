@@ -27,22 +27,22 @@ func NewCluster(options ...kfake.Opt) (*kfake.Cluster, error) {
 	all := sessions{}
 	cluster.ControlKey(codec.KeyShareFetch, func(r kmsg.Request) (kmsg.Response, error, bool) {
 		fetch := r.(*kmsg.ShareFetchRequest)
-		fetch.MemberID = sessionMemberID(fetch.MemberID)
-		all.rewriteZeroRecordFetch(cluster.CurrentNode(), fetch)
+		fetch.MemberID = aliasMemberIDForSessions(fetch.MemberID)
+		all.turnZeroRecordFetchIntoRenewal(cluster.CurrentNode(), fetch)
 		return nil, nil, false
 	})
 
 	cluster.ControlKey(codec.KeyShareAcknowledge, func(r kmsg.Request) (kmsg.Response, error, bool) {
 		ack := r.(*kmsg.ShareAcknowledgeRequest)
-		ack.MemberID = sessionMemberID(ack.MemberID)
+		ack.MemberID = aliasMemberIDForSessions(ack.MemberID)
 		return nil, nil, false
 	})
 	return cluster, nil
 }
 
-// sessionMemberID returns another id for the sessions of a member. kfake ends the sessions and locks that have the id
-// of a member that leaves. An invalid id stays, so that it is refused.
-func sessionMemberID(member *string) *string {
+// aliasMemberIDForSessions returns another id for the sessions of a member. kfake ends the sessions and locks that have
+// the id of a member that leaves. An invalid id stays, so that it is refused.
+func aliasMemberIDForSessions(member *string) *string {
 	const maxIDLength = 36
 	if member == nil || *member == "" || len(*member) > maxIDLength {
 		return member
@@ -65,9 +65,9 @@ type partition struct {
 // kfake calls its hooks one at a time.
 type sessions map[session][]partition
 
-// rewriteZeroRecordFetch turns a fetch for no records into a renewal, which applies acknowledgements and acquires
-// nothing.
-func (s sessions) rewriteZeroRecordFetch(broker int32, fetch *kmsg.ShareFetchRequest) {
+// turnZeroRecordFetchIntoRenewal turns a fetch for no records into a renewal, which applies acknowledgements and
+// acquires nothing.
+func (s sessions) turnZeroRecordFetchIntoRenewal(broker int32, fetch *kmsg.ShareFetchRequest) {
 	if fetch.GroupID == nil || fetch.MemberID == nil || fetch.Version < 1 {
 		return
 	}

@@ -473,7 +473,8 @@ func TestManyRuns(t *testing.T) {
 	t.Parallel()
 	runs := testenv.Rounds(20_000, 4000)
 	r := clitest.RunWithStdin(manyRuns(runs), "audit", "verify", "-")
-	if r.Status != 0 || !strings.Contains(r.Out, fmt.Sprintf("of %d lines", 3*runs)) || strings.Count(r.Out, "\n") > 50 {
+	if r.Status != 0 || !strings.Contains(r.Out, fmt.Sprintf("of %d lines", 3*runs)) ||
+		strings.Count(r.Out, "\n") > 50 {
 		t.Errorf("verify: got status %d, want 0 and at most 50 lines about all events: %.2000s%s",
 			r.Status, r.Out, r.Err)
 	}

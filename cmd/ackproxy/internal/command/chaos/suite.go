@@ -87,13 +87,13 @@ func (c *testCommand) runScenario(ctx context.Context, r *scenarioReport) error 
 
 	r.Seconds = float64(time.Since(began).Milliseconds()) / 1000
 	if !r.OK {
-		r.Repeat = c.repeatCommand(r)
+		r.Repeat = c.commandToRerunScenario(r)
 	}
 	return err
 }
 
-// repeatCommand returns the command line that runs one scenario again. It overwrites no report.
-func (c *testCommand) repeatCommand(r *scenarioReport) string {
+// commandToRerunScenario returns the command line that runs one scenario again. It overwrites no report.
+func (c *testCommand) commandToRerunScenario(r *scenarioReport) string {
 	words := []string{os.Args[0], "chaos", "test", r.Name, fmt.Sprintf("--seed=%d", r.scenario.Seed)}
 	c.cmd.Flags().Visit(func(f *pflag.Flag) {
 		switch list, isList := f.Value.(pflag.SliceValue); {

@@ -123,14 +123,14 @@ func (d *decoder) decodeChunk(s *session, l *direction, c capture.Chunk) error {
 // looksLikeRequest reports whether the first bytes from one side can come from a client: they need a known key and
 // version, and a printable client id. A response begins with its correlation id. That can look like a key and a
 // version, but what follows rarely looks like a client id.
-func looksLikeRequest(b []byte, txnKey int16) bool {
+func looksLikeRequest(b []byte, txnAckAPIKey int16) bool {
 	if len(b) < 8 {
 		return true // too short to decide, and clients speak first
 	}
 
 	key := int16(binary.BigEndian.Uint16(b[4:]))
 	version := int16(binary.BigEndian.Uint16(b[6:]))
-	isKnownKey := codec.Known(key) || key == txnKey
+	isKnownKey := codec.Known(key) || key == txnAckAPIKey
 
 	isPlausibleAPI := isKnownKey && version >= 0 && version <= codec.MaxVersion(key)+1
 	if invalidSizeReason(b) != "" || !isPlausibleAPI {

@@ -22,8 +22,8 @@ type session struct {
 // allTokens hides the rest of a connection, because the number of tokens of its SASL mechanism is unknown.
 const allTokens = 1 << 30
 
-func newSession(txnKey int16) *session {
-	return &session{txnKey: txnKey, pending: map[int32][]pendingRequest{}}
+func newSession(txnAckAPIKey int16) *session {
+	return &session{txnKey: txnAckAPIKey, pending: map[int32][]pendingRequest{}}
 }
 
 // decodedFrame is one frame in printable form.

@@ -82,7 +82,7 @@ Exit codes:
 }
 
 // checkFlagsAndSetDefaults validates the flags and fills in defaults.
-func checkFlagsAndSetDefaults(cmd *cobra.Command, o *Options, page bool) error {
+func checkFlagsAndSetDefaults(cmd *cobra.Command, o *Options, withWebUI bool) error {
 	if !cmd.Flags().Changed("members") {
 		o.Members = min(max(o.Members, o.Proxies), MaxMembers)
 	}
@@ -99,7 +99,7 @@ func checkFlagsAndSetDefaults(cmd *cobra.Command, o *Options, page bool) error {
 	}
 
 	ports := o.Brokers + o.Proxies*(1+o.Brokers)
-	if page {
+	if withWebUI {
 		ports++
 	}
 	if err := o.Ports.Require(ports); err != nil {

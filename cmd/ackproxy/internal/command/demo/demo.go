@@ -58,11 +58,11 @@ type demo struct {
 	admin     *kadm.Client
 	producer  *producer
 	members   []*member
-	latecomer *latecomer
+	latecomer *nonHolderClient
 	dlqReader *dlqReader
 	work      sync.WaitGroup // the loops of the members
 	leave     context.CancelFunc
-	history   history // for the screen
+	history   ackRateHistory // for the screen
 }
 
 // Run runs the demo until it is finished or stop is closed. After stop, it produces no more records and settles the
@@ -80,7 +80,7 @@ func Run(ctx context.Context, stop <-chan struct{}, o Options) (Result, Report, 
 	err := errors.Join(d.produceUntilSettled(ctx, stop), d.shutDown())
 	r := d.tally.buildResult()
 	r.Records, r.Escapes = d.producer.produced.Load(), d.env.leakDetector.leakCount()
-	r.setMatch()
+	r.setWhetherAuditLogMatches()
 	report := d.buildReport()
 	report.Played = true
 	return r, report, err
@@ -134,7 +134,7 @@ func (d *demo) start(ctx context.Context, stop <-chan struct{}) error {
 		append(d.sourceTopics(), topic{name: dlqTopic, partitions: 1})); err != nil {
 		return err
 	}
-	if d.latecomer, err = newLatecomer(d.env, d.tally); err != nil {
+	if d.latecomer, err = newNonHolderClient(d.env, d.tally); err != nil {
 		return err
 	}
 	if d.dlqReader, err = newDLQReader(d.env, d.tally); err != nil {
@@ -151,7 +151,7 @@ func (d *demo) start(ctx context.Context, stop <-chan struct{}) error {
 			b.slowUntil = stop
 			b.faulty = i > 0 && i == d.Members-1
 		}
-		m, err := newMember(d.env, i+1, pattern{seed: d.Seed, calm: !d.Once}, b, d.latecomer, d.notes.add)
+		m, err := newMember(d.env, i+1, ackPattern{seed: d.Seed, calm: !d.Once}, b, d.latecomer, d.notes.add)
 		if err != nil {
 			return err
 		}

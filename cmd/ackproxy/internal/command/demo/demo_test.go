@@ -35,9 +35,9 @@ func expected(o Options) (c Types, late int64) {
 		in := all[n%int64(len(all))]
 		p := recordPosition{topic: in.name, partition: int32(n / int64(len(all)) % int64(in.partitions))}
 		for deliveries, settled := int32(1), false; !settled; deliveries++ {
-			status := pattern{seed: o.Seed}.chooseAckType(p.topic, p.partition, offsets[p], deliveries)
+			status := ackPattern{seed: o.Seed}.chooseAckType(p.topic, p.partition, offsets[p], deliveries)
 			c.add(status.String(), 1)
-			if (pattern{seed: o.Seed}).latecomerAccepts(p.topic, p.partition, offsets[p], deliveries) {
+			if (ackPattern{seed: o.Seed}).nonHolderAlsoAccepts(p.topic, p.partition, offsets[p], deliveries) {
 				late++
 			}
 			settled = status != kgo.AckRelease
@@ -264,7 +264,7 @@ func TestSummary(t *testing.T) {
 	}
 
 	r.Unaudited = 1
-	r.setMatch()
+	r.setWhetherAuditLogMatches()
 	b.Reset()
 
 	if r.WriteText(&b, Report{}, false, func(string) string {

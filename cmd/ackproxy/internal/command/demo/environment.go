@@ -46,7 +46,7 @@ var topicNames = []string{"orders", "refunds"}
 // environment has everything that the clients use: brokers in this process, the proxy and its audit log.
 type environment struct {
 	certs        certificates
-	files        files
+	files        tempFiles
 	tlsFlags     []string // with which other commands trust the brokers
 	cluster      *kfake.Cluster
 	apps         []*app.App
@@ -106,7 +106,7 @@ func startEnvironment(o Options, auditLog, log io.Writer) (s *environment, err e
 }
 
 func (e *environment) writeFiles() (err error) {
-	e.files, err = newFiles()
+	e.files, err = createTempFiles()
 	if err != nil || e.certs.dir == "" {
 		return err
 	}

@@ -16,14 +16,14 @@ rules:
   - {name: retry-refunds, match: {topic: refunds, type: reject, delivery_count: 1}, do: {change: release}}
 `
 
-// files is the temporary directory of a demo that runs on. The zero value has no files.
-type files struct {
+// tempFiles is the temporary directory of a demo that runs on. The zero value has no files.
+type tempFiles struct {
 	dir     string
 	program suggest.Program // how another terminal starts this program
 }
 
-// newFiles writes the rules. The caller must remove dir, even after an error.
-func newFiles() (f files, err error) {
+// createTempFiles writes the rules. The caller must remove dir, even after an error.
+func createTempFiles() (f tempFiles, err error) {
 	if f.dir, err = os.MkdirTemp("", suggest.DemoDir); err != nil {
 		return f, err
 	}
@@ -31,10 +31,10 @@ func newFiles() (f files, err error) {
 	return f, f.resetRules()
 }
 
-func (f *files) rulesPath() string { return filepath.Join(f.dir, "rules.yaml") }
+func (f *tempFiles) rulesPath() string { return filepath.Join(f.dir, "rules.yaml") }
 
 // resetRules ends whatever the user has added.
-func (f *files) resetRules() error {
+func (f *tempFiles) resetRules() error {
 	next := f.rulesPath() + ".new"
 	if err := errors.Join(os.MkdirAll(f.dir, 0o700), os.WriteFile(next, []byte(firstRules), 0o600)); err != nil {
 		return err
@@ -44,7 +44,7 @@ func (f *files) resetRules() error {
 
 // findOrLinkExecutable makes a link with a short path, unless PATH has this very program. After "go run", it has none,
 // or an older one.
-func (f *files) findOrLinkExecutable() suggest.Program {
+func (f *tempFiles) findOrLinkExecutable() suggest.Program {
 	self, err := os.Executable()
 	if err != nil {
 		return ""
@@ -67,7 +67,7 @@ func isSameFile(a, b string) bool {
 }
 
 // writeTLSConfig returns a configuration with which other commands trust the brokers.
-func (f *files) writeTLSConfig(broker, ca string) (path string, err error) {
+func (f *tempFiles) writeTLSConfig(broker, ca string) (path string, err error) {
 	path = filepath.Join(f.dir, "ackproxy.yaml")
 	return path, os.WriteFile(path,
 		fmt.Appendf(nil, "upstream: {bootstrap: [%q], tls: {enabled: true, ca: %q}}\n", broker, ca), 0o600)

@@ -68,8 +68,8 @@ func (e *environment) startAuditTopicReaders(o Options, c config.Config, auditLo
 	return f, nil
 }
 
-func copyEventsUntilStops(to io.Writer, from source.Source, stops int) error {
-	for stops > 0 {
+func copyEventsUntilStops(to io.Writer, from source.Source, stopEventCount int) error {
+	for stopEventCount > 0 {
 		b, err := from.Next()
 		if err == nil {
 			_, err = to.Write(b.Lines)
@@ -77,7 +77,7 @@ func copyEventsUntilStops(to io.Writer, from source.Source, stops int) error {
 		if err != nil {
 			return fmt.Errorf("reading %s: %w", auditTopic, err)
 		}
-		stops -= bytes.Count(b.Lines, []byte(`"control":{"kind":"stop"`))
+		stopEventCount -= bytes.Count(b.Lines, []byte(`"control":{"kind":"stop"`))
 	}
 	return nil
 }
@@ -96,13 +96,13 @@ func (f *fleetReaders) close(ctx context.Context) error {
 }
 
 // addAuditTrimOffsets adds the records of the audit topic, and the heartbeats, that a long demo no longer needs.
-func (e *environment) addAuditTrimOffsets(through kadm.Offsets) {
+func (e *environment) addAuditTrimOffsets(deletableBefore kadm.Offsets) {
 	for topic, partition := range map[string]int32{
 		auditTopic:                          0,
 		auditTopic + audittopic.IndexSuffix: audittopic.HeartbeatPartition(3),
 	} {
 		if p := e.cluster.PartitionInfo(topic, partition); p != nil && p.HighWatermark > retainedEvents {
-			through.AddOffset(topic, partition, p.HighWatermark-retainedEvents, -1)
+			deletableBefore.AddOffset(topic, partition, p.HighWatermark-retainedEvents, -1)
 		}
 	}
 }

@@ -28,14 +28,14 @@ type sample struct {
 	total int64
 }
 
-// history has the data for the rate and the chart: the samples of the last rateWindow, and the new acknowledgements of
-// each frame.
-type history struct {
+// ackRateHistory has the data for the rate and the chart: the samples of the last rateWindow, and the new
+// acknowledgements of each frame.
+type ackRateHistory struct {
 	samples []sample
 	chart   []int64
 }
 
-func (h *history) add(s sample) {
+func (h *ackRateHistory) add(s sample) {
 	if n := len(h.samples); n > 0 {
 		h.chart = append(h.chart, s.total-h.samples[n-1].total)
 		h.chart = h.chart[max(0, len(h.chart)-chartLength):]
@@ -47,7 +47,7 @@ func (h *history) add(s sample) {
 }
 
 // acksPerSecond returns acknowledgements a second.
-func (h *history) acksPerSecond() float64 {
+func (h *ackRateHistory) acksPerSecond() float64 {
 	first := h.samples[0]
 	last := h.samples[len(h.samples)-1]
 	if s := last.at.Sub(first.at).Seconds(); s > 0 {
@@ -57,7 +57,7 @@ func (h *history) acksPerSecond() float64 {
 }
 
 // sparkline returns the chart as text.
-func (h *history) sparkline(g glyphs) string {
+func (h *ackRateHistory) sparkline(g glyphs) string {
 	top := max(1, slices.Max(append(h.chart, 0)))
 	var b strings.Builder
 	for _, n := range h.chart {
@@ -188,7 +188,7 @@ func eventLines(s *snapshot, maxEvents int, g glyphs) []line {
 	return lines
 }
 
-func eventLine(e event, g glyphs) line {
+func eventLine(e screenEvent, g glyphs) line {
 	where := fmt.Sprintf("%s/%d %d", e.topic, e.partition, e.first)
 	if e.last > e.first {
 		where += fmt.Sprintf("%s%d", g.Dash, e.last)

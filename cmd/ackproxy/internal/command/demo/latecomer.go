@@ -21,9 +21,9 @@ const onPurpose = "-on-purpose"
 // session.
 const sessionIdleTimeout = 2 * time.Second
 
-// latecomer accepts records that another member holds, like a consumer whose lock has expired. The broker refuses that.
-// It sends its requests itself, because no client library does this on purpose.
-type latecomer struct {
+// nonHolderClient accepts records that another member holds, like a consumer whose lock has expired. The broker refuses
+// that. It sends its requests itself, because no client library does this on purpose.
+type nonHolderClient struct {
 	cl    *kgo.Client
 	env   *environment
 	tally *tally
@@ -33,23 +33,23 @@ type latecomer struct {
 	used   map[int32]time.Time
 }
 
-// newLatecomer returns a latecomer. It does not connect yet. The caller must close its client.
-func newLatecomer(s *environment, t *tally) (*latecomer, error) {
+// newNonHolderClient returns a latecomer. It does not connect yet. The caller must close its client.
+func newNonHolderClient(s *environment, t *tally) (*nonHolderClient, error) {
 	cl, err := s.newClient(lateName + onPurpose)
-	return &latecomer{cl: cl, env: s, tally: t, epochs: map[int32]int32{}, used: map[int32]time.Time{}}, err
+	return &nonHolderClient{cl: cl, env: s, tally: t, epochs: map[int32]int32{}, used: map[int32]time.Time{}}, err
 }
 
 // acceptOthersRecord accepts a record of another member.
-func (l *latecomer) acceptOthersRecord(r *kgo.Record) error {
+func (c *nonHolderClient) acceptOthersRecord(r *kgo.Record) error {
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
 
-	l.mu.Lock()
-	defer l.mu.Unlock()
+	c.mu.Lock()
+	defer c.mu.Unlock()
 
-	leader := l.env.cluster.LeaderFor(r.Topic, r.Partition)
-	if time.Since(l.used[leader]) > sessionIdleTimeout {
-		if err := l.openEmptySession(ctx, leader); err != nil {
+	leader := c.env.cluster.LeaderFor(r.Topic, r.Partition)
+	if time.Since(c.used[leader]) > sessionIdleTimeout {
+		if err := c.openEmptySession(ctx, leader); err != nil {
 			return err
 		}
 	}
@@ -62,12 +62,12 @@ func (l *latecomer) acceptOthersRecord(r *kgo.Record) error {
 	partition.Partition = r.Partition
 	partition.AcknowledgementBatches = append(partition.AcknowledgementBatches, batch)
 	topic := kmsg.NewShareAcknowledgeRequestTopic()
-	topic.TopicID = l.env.cluster.TopicInfo(r.Topic).TopicID
+	topic.TopicID = c.env.cluster.TopicInfo(r.Topic).TopicID
 	topic.Partitions = append(topic.Partitions, partition)
 	req := kmsg.NewPtrShareAcknowledgeRequest()
-	req.GroupID, req.MemberID, req.ShareSessionEpoch = kmsg.StringPtr(group), kmsg.StringPtr(lateName), l.epochs[leader]
+	req.GroupID, req.MemberID, req.ShareSessionEpoch = kmsg.StringPtr(group), kmsg.StringPtr(lateName), c.epochs[leader]
 	req.Topics = append(req.Topics, topic)
-	l.tally.addMemberAck(ack{
+	c.tally.addMemberAck(ack{
 		group:     group,
 		topic:     r.Topic,
 		partition: r.Partition,
@@ -76,7 +76,7 @@ func (l *latecomer) acceptOthersRecord(r *kgo.Record) error {
 		member:    lateName,
 	})
 
-	resp, err := req.RequestWith(ctx, l.cl.Broker(int(leader)))
+	resp, err := req.RequestWith(ctx, c.cl.Broker(int(leader)))
 	if err == nil {
 		err = kerr.ErrorForCode(resp.ErrorCode)
 	}
@@ -84,21 +84,21 @@ func (l *latecomer) acceptOthersRecord(r *kgo.Record) error {
 		return fmt.Errorf("%s: %w", lateName, err)
 	}
 
-	l.epochs[leader]++
-	l.used[leader] = time.Now()
+	c.epochs[leader]++
+	c.used[leader] = time.Now()
 	return nil
 }
 
-// openEmptySession opens a share session without partitions, so that it receives no records. The caller holds l.mu.
-func (l *latecomer) openEmptySession(ctx context.Context, broker int32) error {
+// openEmptySession opens a share session without partitions, so that it receives no records. The caller holds c.mu.
+func (c *nonHolderClient) openEmptySession(ctx context.Context, broker int32) error {
 	// the client has to know the broker first
-	if _, err := kmsg.NewPtrMetadataRequest().RequestWith(ctx, l.cl); err != nil {
+	if _, err := kmsg.NewPtrMetadataRequest().RequestWith(ctx, c.cl); err != nil {
 		return fmt.Errorf("%s: %w", lateName, err)
 	}
 
 	req := kmsg.NewPtrShareFetchRequest()
 	req.GroupID, req.MemberID = kmsg.StringPtr(group), kmsg.StringPtr(lateName)
-	resp, err := req.RequestWith(ctx, l.cl.Broker(int(broker)))
+	resp, err := req.RequestWith(ctx, c.cl.Broker(int(broker)))
 	if err == nil {
 		err = kerr.ErrorForCode(resp.ErrorCode)
 	}
@@ -106,6 +106,6 @@ func (l *latecomer) openEmptySession(ctx context.Context, broker int32) error {
 		return fmt.Errorf("%s: no session with broker %d: %w", lateName, broker, err)
 	}
 
-	l.epochs[broker] = 1
+	c.epochs[broker] = 1
 	return nil
 }

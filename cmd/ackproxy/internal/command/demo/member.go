@@ -38,9 +38,9 @@ type behaviour struct {
 type member struct {
 	name      string
 	cl        *kgo.Client
-	pattern   pattern
+	pattern   ackPattern
 	tally     *tally
-	latecomer *latecomer
+	latecomer *nonHolderClient
 	addNote   func(string)
 
 	rng *rand.Rand
@@ -69,7 +69,14 @@ func positionOfRecord(r *kgo.Record) recordPosition {
 func memberName(number int) string { return fmt.Sprintf("member-%d", number) }
 
 // newMember joins the group. The caller must close the member.
-func newMember(s *environment, number int, p pattern, b behaviour, l *latecomer, note func(string)) (*member, error) {
+func newMember(
+	s *environment,
+	number int,
+	p ackPattern,
+	b behaviour,
+	l *nonHolderClient,
+	note func(string),
+) (*member, error) {
 	name := memberName(number)
 	m := &member{
 		name:      name,
@@ -186,7 +193,7 @@ func (m *member) acknowledgeRecord(r *kgo.Record) {
 	}
 
 	m.tally.countDeliveries(1)
-	if m.pattern.latecomerAccepts(r.Topic, r.Partition, r.Offset, r.DeliveryCount()) {
+	if m.pattern.nonHolderAlsoAccepts(r.Topic, r.Partition, r.Offset, r.DeliveryCount()) {
 		if err := m.latecomer.acceptOthersRecord(r); err != nil {
 			m.addNote(err.Error())
 		}

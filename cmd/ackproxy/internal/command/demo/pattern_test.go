@@ -11,15 +11,15 @@ func TestPattern(t *testing.T) {
 	counts := map[kgo.AckStatus]int{}
 	other := 0
 	for offset := range int64(10_000) {
-		s := pattern{seed: 7}.chooseAckType("orders", 1, offset, 1)
+		s := ackPattern{seed: 7}.chooseAckType("orders", 1, offset, 1)
 		counts[s]++
-		if s != (pattern{seed: 7}).chooseAckType("orders", 1, offset, 1) {
+		if s != (ackPattern{seed: 7}).chooseAckType("orders", 1, offset, 1) {
 			t.Fatal("the same seed gave a different acknowledgement")
 		}
-		if s != (pattern{seed: 8}).chooseAckType("orders", 1, offset, 1) {
+		if s != (ackPattern{seed: 8}).chooseAckType("orders", 1, offset, 1) {
 			other++
 		}
-		if last := (pattern{seed: 7}).chooseAckType("orders", 1, offset, lastRelease+1); last == kgo.AckRelease {
+		if last := (ackPattern{seed: 7}).chooseAckType("orders", 1, offset, lastRelease+1); last == kgo.AckRelease {
 			t.Fatalf("offset %d is released at a delivery after lastRelease", offset)
 		}
 	}

@@ -87,10 +87,10 @@ func ackCountsRow(who string, c Types) line {
 }
 
 // problemCountLine returns a line with a number that should be 0.
-func problemCountLine(n int64, of string) line {
+func problemCountLine(n int64, label string) line {
 	s := plain
 	if n > 0 {
 		s = alarm
 	}
-	return line{{s, fmt.Sprintf(" %6s %s", english.GroupDigits(n), of)}}
+	return line{{s, fmt.Sprintf(" %6s %s", english.GroupDigits(n), label)}}
 }

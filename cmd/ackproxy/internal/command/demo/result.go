@@ -39,7 +39,7 @@ type Result struct {
 	Match     bool  `json:"match"`
 }
 
-// setMatch sets Match.
-func (r *Result) setMatch() {
+// setWhetherAuditLogMatches sets Match.
+func (r *Result) setWhetherAuditLogMatches() {
 	r.Match = r.Unaudited == 0 && r.Invented == 0 && r.Escapes == 0 && r.Verdicts.Unknown == 0 && r.Unlettered == 0
 }

@@ -48,8 +48,8 @@ func (d *demo) produceUntilSettled(ctx context.Context, stop <-chan struct{}) er
 }
 
 // waitUntilSettled waits for the end. all is closed when no more records come.
-func (d *demo) waitUntilSettled(ctx context.Context, stop <-chan struct{}, all <-chan struct{}) error {
-	over := all
+func (d *demo) waitUntilSettled(ctx context.Context, stop <-chan struct{}, allProduced <-chan struct{}) error {
+	over := allProduced
 	if !d.Once {
 		over = stop
 	}
@@ -71,7 +71,7 @@ func (d *demo) waitUntilSettled(ctx context.Context, stop <-chan struct{}, all <
 
 		settled, deliveries := d.tally.progressCounts()
 		produced := d.producer.produced.Load()
-		ending := isClosed(over) && isClosed(all)
+		ending := isClosed(over) && isClosed(allProduced)
 
 		awaitsRecords := settled >= produced && !ending
 		if hasRules || deliveries != last || awaitsRecords {
@@ -88,9 +88,9 @@ func (d *demo) waitUntilSettled(ctx context.Context, stop <-chan struct{}, all <
 			continue
 		}
 
-		done, through, err := d.queryAllSettled(ctx)
+		done, deletableBefore, err := d.queryAllSettled(ctx)
 		if err == nil && trim {
-			err = d.deleteOldRecords(ctx, through)
+			err = d.deleteOldRecords(ctx, deletableBefore)
 			trimmed = time.Now()
 		}
 		if err != nil || (done && ending) {
@@ -112,7 +112,7 @@ func isClosed(c <-chan struct{}) bool {
 
 // queryAllSettled asks the brokers whether all produced records are settled. through has the offsets before which
 // records can be deleted.
-func (d *demo) queryAllSettled(ctx context.Context) (all bool, through kadm.Offsets, err error) {
+func (d *demo) queryAllSettled(ctx context.Context) (all bool, deletableBefore kadm.Offsets, err error) {
 	described, err := d.admin.DescribeShareGroupOffsets(ctx, group)
 	if err == nil {
 		err = errors.Join(described[group].Err, described[group].Offsets.Error())
@@ -122,7 +122,7 @@ func (d *demo) queryAllSettled(ctx context.Context) (all bool, through kadm.Offs
 	}
 
 	all = true
-	through = kadm.Offsets{}
+	deletableBefore = kadm.Offsets{}
 	for _, t := range d.sourceTopics() {
 		for p := range t.partitions {
 			end, ok := d.producer.endOffset(t.name, p)
@@ -132,23 +132,23 @@ func (d *demo) queryAllSettled(ctx context.Context) (all bool, through kadm.Offs
 			at, known := described[group].Offsets[t.name][p]
 			all = all && known && at.StartOffset >= end
 			if known && at.StartOffset > retainedRecords {
-				through.AddOffset(t.name, p, at.StartOffset-retainedRecords, -1)
+				deletableBefore.AddOffset(t.name, p, at.StartOffset-retainedRecords, -1)
 			}
 		}
 	}
 
-	return all, through, nil
+	return all, deletableBefore, nil
 }
 
 // deleteOldRecords deletes old settled records, and old dead letters, so that a long demo does not use more and more
 // memory.
-func (d *demo) deleteOldRecords(ctx context.Context, through kadm.Offsets) error {
+func (d *demo) deleteOldRecords(ctx context.Context, deletableBefore kadm.Offsets) error {
 	if old := d.tally.snapshot().deadLetters - retainedDeadLetters; old > 0 {
-		through.AddOffset(dlqTopic, 0, old, -1)
+		deletableBefore.AddOffset(dlqTopic, 0, old, -1)
 	}
 
-	d.env.addAuditTrimOffsets(through)
-	deleted, err := d.admin.DeleteRecords(ctx, through)
+	d.env.addAuditTrimOffsets(deletableBefore)
+	deleted, err := d.admin.DeleteRecords(ctx, deletableBefore)
 	if err == nil {
 		err = deleted.Error()
 	}

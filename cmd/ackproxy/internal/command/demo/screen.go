@@ -54,7 +54,9 @@ type Screen struct {
 // NewScreen returns a screen for a terminal. getenv provides NO_COLOR and the locale, which decides whether to use box
 // characters.
 func NewScreen(terminal *os.File, getenv func(string) string) *Screen {
-	return &Screen{w: terminal, size: func() (int, int) { return term.Size(terminal) }, look: term.DetectTheme(true, getenv)}
+	return &Screen{w: terminal, size: func() (int, int) {
+		return term.Size(terminal)
+	}, look: term.DetectTheme(true, getenv)}
 }
 
 // redrawUntilDone draws frames until ctx is cancelled, and then clears the last one.

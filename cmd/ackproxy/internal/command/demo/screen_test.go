@@ -98,7 +98,7 @@ func TestEvents(t *testing.T) {
 
 func TestRates(t *testing.T) {
 	t.Parallel()
-	var h history
+	var h ackRateHistory
 	at := time.Unix(0, 0)
 	for i := range int64(100) {
 		h.add(sample{at: at.Add(time.Duration(i) * drawEvery), total: i * 20})

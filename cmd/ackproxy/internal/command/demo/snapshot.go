@@ -13,8 +13,8 @@ type snapshot struct {
 	settled          int64 // records that members accepted or rejected
 	byMember         map[string]Types
 	rows             map[row]int64
-	events           []event
-	notableEvents    map[string]event
+	events           []screenEvent
+	notableEvents    map[string]screenEvent
 	waiting          int64 // records whose acknowledgement only one side has so far
 	deadLetters      int64
 	latestDeadLetter *kgo.Record // the latest dead letter

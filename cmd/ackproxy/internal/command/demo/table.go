@@ -72,7 +72,7 @@ func verdictLabel(verdict string) string { return cmp.Or(verdictLabels[verdict],
 
 // ackTable returns the table of acknowledgements: what consumers asked, what the broker responded, and how often, by
 // carrier. bars is the maximum length of the bars in an extra column; 0 leaves the column out.
-func ackTable(counts map[row]int64, bars int, g glyphs) []line {
+func ackTable(counts map[row]int64, maxBarWidth int, g glyphs) []line {
 	columns := []column{
 		{title: "topic"},
 		{title: "consumer asked"},
@@ -89,8 +89,8 @@ func ackTable(counts map[row]int64, bars int, g glyphs) []line {
 		top = max(top, sums[r])
 	}
 
-	if bars > 0 {
-		columns = append(columns, column{width: bars})
+	if maxBarWidth > 0 {
+		columns = append(columns, column{width: maxBarWidth})
 	}
 
 	var lines []line
@@ -108,10 +108,10 @@ func ackTable(counts map[row]int64, bars int, g glyphs) []line {
 			l = append(l, countCell(counts[by]))
 		}
 
-		if bars > 0 {
+		if maxBarWidth > 0 {
 			l = append(l, span{
 				style: ackTypeStyle(r.kind),
-				text:  strings.Repeat(g.Full, int((sums[r]*int64(bars)+top-1)/top)),
+				text:  strings.Repeat(g.Full, int((sums[r]*int64(maxBarWidth)+top-1)/top)),
 			})
 		}
 		lines = append(lines, l)

@@ -37,8 +37,8 @@ type ack struct {
 // row identifies a row of the table.
 type row struct{ group, topic, carrier, kind, verdict string }
 
-// event is an audit event about one range, for the screen.
-type event struct {
+// screenEvent is an audit event about one range, for the screen.
+type screenEvent struct {
 	row
 	member      string
 	partition   int32
@@ -60,9 +60,9 @@ type tally struct {
 	retried    int64             // Rejects that the broker got as Releases
 	byMember   map[string]*Types // from the members
 	rows       map[row]int64     // from the audit log
-	events     []event           // the latest maxRecentEvents
+	events     []screenEvent     // the latest maxRecentEvents
 	// the latest by type and verdict, if a policy acted or the broker refused
-	notableEvents      map[string]event
+	notableEvents      map[string]screenEvent
 	deadLetters        int64                    // number of dead letters in the topic
 	latestDeadLetter   *kgo.Record              // the latest dead letter
 	missingDeadLetters map[recordPosition]int64 // rejected records in the audit log minus dead letters; never zero
@@ -75,7 +75,7 @@ func newTally() *tally {
 		diff:               map[ack]int64{},
 		byMember:           map[string]*Types{},
 		rows:               map[row]int64{},
-		notableEvents:      map[string]event{},
+		notableEvents:      map[string]screenEvent{},
 		missingDeadLetters: map[recordPosition]int64{},
 	}
 }
@@ -104,7 +104,7 @@ func (t *tally) addMemberAck(a ack) {
 		t.byMember[a.member] = m
 	}
 	m.add(a.kind, 1)
-	t.adjustAckDifference(a, 1)
+	t.adjustUnmatchedAckCount(a, 1)
 }
 
 func (t *Types) add(kind string, n int64) {
@@ -120,8 +120,8 @@ func (t *Types) add(kind string, n int64) {
 
 func (t *Types) sum() int64 { return t.Accept + t.Release + t.Reject }
 
-// adjustAckDifference adds n (1 or -1) to the difference for a. The caller holds t.mu.
-func (t *tally) adjustAckDifference(a ack, n int64) {
+// adjustUnmatchedAckCount adds n (1 or -1) to the difference for a. The caller holds t.mu.
+func (t *tally) adjustUnmatchedAckCount(a ack, n int64) {
 	d, known := t.diff[a]
 	switch d += n; {
 	case d == 0:
@@ -197,7 +197,7 @@ func (t *tally) addAuditedAck(e *audit.Event) {
 		}
 
 		for offset := first; offset <= last; offset++ {
-			t.adjustAckDifference(ack{
+			t.adjustUnmatchedAckCount(ack{
 				group:     r.group,
 				topic:     r.topic,
 				partition: e.Target.Partition,
@@ -215,7 +215,7 @@ func (t *tally) addAuditedAck(e *audit.Event) {
 			}
 		}
 
-		shown := newEvent(e, r, member, first, last)
+		shown := newScreenEvent(e, r, member, first, last)
 		t.events = append(t.events, shown)
 		if shown.policy != "" || shown.errorName != "" {
 			t.notableEvents[r.kind+" "+r.verdict+" "+sent] = shown
@@ -227,8 +227,8 @@ func (t *tally) addAuditedAck(e *audit.Event) {
 	}
 }
 
-func newEvent(e *audit.Event, r row, member string, first, last int64) event {
-	shown := event{row: r, member: member, partition: e.Target.Partition, first: first, last: last}
+func newScreenEvent(e *audit.Event, r row, member string, first, last int64) screenEvent {
+	shown := screenEvent{row: r, member: member, partition: e.Target.Partition, first: first, last: last}
 	if r.verdict != "accepted" {
 		shown.errorName = e.Verdict.ErrorName
 	}

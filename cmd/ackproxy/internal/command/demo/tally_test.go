@@ -47,7 +47,7 @@ func played() (*tally, []string) {
 func outcome(t *tally, lines []string) Result {
 	t.Write([]byte(strings.Join(lines, "")))
 	r := t.buildResult()
-	r.setMatch()
+	r.setWhetherAuditLogMatches()
 	return r
 }
 
@@ -206,7 +206,7 @@ func TestEscapeDoesNotMatch(t *testing.T) {
 	t.Parallel()
 	r := outcome(played())
 	r.Escapes = 1
-	if r.setMatch(); r.Match {
+	if r.setWhetherAuditLogMatches(); r.Match {
 		t.Error("got a match despite a leaked address")
 	}
 }

@@ -154,8 +154,8 @@ func spooledToRecord(w *dlq.Waiting) *kgo.Record {
 }
 
 // readSpool reads the named spool, or else the configured one.
-func (i *inspection) readSpool(named, configured string) error {
-	dir := cmp.Or(named, configured)
+func (i *inspection) readSpool(flagDir, configuredDir string) error {
+	dir := cmp.Or(flagDir, configuredDir)
 	if dir == "" {
 		return nil
 	}
@@ -175,7 +175,7 @@ func (i *inspection) readSpool(named, configured string) error {
 	})
 
 	i.summary.Others += unreadable
-	if errors.Is(err, fs.ErrNotExist) && named == "" { // the spool was never needed, or is on another machine
+	if errors.Is(err, fs.ErrNotExist) && flagDir == "" { // the spool was never needed, or is on another machine
 		// the parent directory exists wherever a proxy has run
 		if _, err := os.Stat(filepath.Dir(dir)); errors.Is(err, fs.ErrNotExist) {
 			i.cmd.PrintErrf("the spool was not read, because there is no directory %s (state.dir) here (use --spool to name the spool)\n",

@@ -60,7 +60,7 @@ type keyValue struct {
 	ValueBase64 []byte  `json:"value_base64"`
 }
 
-func newKeyValue(key, value []byte) keyValue {
+func keyValueAsTextAndBase64(key, value []byte) keyValue {
 	asText := func(data []byte) *string {
 		if data == nil || !utf8.Valid(data) {
 			return nil
@@ -89,9 +89,13 @@ func (i *inspection) showDeadLetter(l *redrive.Letter, record *kgo.Record) error
 	for _, h := range record.Headers {
 		headers = append(headers, policy.RecordHeader(h))
 	}
-	shown := shownDeadLetter{Letter: l, keyValue: newKeyValue(record.Key, record.Value), Headers: []keyValue{}}
+	shown := shownDeadLetter{
+		Letter:   l,
+		keyValue: keyValueAsTextAndBase64(record.Key, record.Value),
+		Headers:  []keyValue{},
+	}
 	for _, h := range letter.Original(headers) {
-		shown.Headers = append(shown.Headers, newKeyValue([]byte(h.Key), h.Value))
+		shown.Headers = append(shown.Headers, keyValueAsTextAndBase64([]byte(h.Key), h.Value))
 	}
 
 	if i.format == cli.FormatJSON {
@@ -134,8 +138,9 @@ func (l *shownDeadLetter) formatText() string {
 }
 
 // lacksPayload reports whether dead letters have no copy of their records. Other tools do not state the payload.
-func lacksPayload(payload string, isEmpty bool) bool {
-	return payload == string(letter.Omitted) || payload == string(letter.Unavailable) || (payload == "" && isEmpty)
+func lacksPayload(payloadStatus string, isEmpty bool) bool {
+	return payloadStatus == string(letter.Omitted) || payloadStatus == string(letter.Unavailable) ||
+		(payloadStatus == "" && isEmpty)
 }
 
 // formatBytes returns data as one line that is safe for a terminal. Remarks are in parentheses.

@@ -19,7 +19,9 @@ func isAwaitingOutcome(s *story.Story) bool {
 }
 
 // needsBrokerCheck reports whether the brokers may know better than the log.
-func needsBrokerCheck(s *story.Story) bool { return dependsOnAssumedLimit(s) || !s.State.Settled() }
+func needsBrokerCheck(s *story.Story) bool {
+	return dependsOnAssumedDeliveryLimit(s) || !s.State.Settled()
+}
 
 // correctStoriesFromBrokers corrects the state of a record with what its brokers say.
 func (e *explainer) correctStoriesFromBrokers(ctx context.Context, a *explanation) {

@@ -125,7 +125,7 @@ func (o *options) run(cmd *cobra.Command, args []string) error {
 }
 
 // resolveRecordsToExplain returns the record that the argument names, or those that a search finds.
-func (e *explainer) resolveRecordsToExplain(arg string) ([]subject, error) {
+func (e *explainer) resolveRecordsToExplain(arg string) ([]recordToExplain, error) {
 	conditions, err := e.search.parseConditions(e.cmd)
 	if err != nil {
 		return nil, err
@@ -149,10 +149,10 @@ func (e *explainer) resolveRecordsToExplain(arg string) ([]subject, error) {
 	if cli.NamesCluster(e.cmd) {
 		err = e.openRecordTopic(record.Topic)
 	}
-	return []subject{{Record: record}}, err
+	return []recordToExplain{{Record: record}}, err
 }
 
-func (e *explainer) explainFromProxyOrFiles(subjects []subject) ([]*explanation, error) {
+func (e *explainer) explainFromProxyOrFiles(subjects []recordToExplain) ([]*explanation, error) {
 	if err := e.in.QueryProxy(e.cmd); err != nil {
 		return nil, err
 	}
@@ -162,7 +162,10 @@ func (e *explainer) explainFromProxyOrFiles(subjects []subject) ([]*explanation,
 	return explainFromLog(e.cmd, e.in, subjects, e.group)
 }
 
-func (e *explainer) explainFromAuditTopic(ctx context.Context, subjects []subject) (results []*explanation, err error) {
+func (e *explainer) explainFromAuditTopic(
+	ctx context.Context,
+	subjects []recordToExplain,
+) (results []*explanation, err error) {
 	topic, _, err := e.from.Open(e.cmd)
 	if err != nil {
 		return nil, err

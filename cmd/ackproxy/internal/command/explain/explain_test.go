@@ -152,7 +152,8 @@ func TestNothingToExplain(t *testing.T) {
 
 // The demo has no configuration file, so the command for its dead letters names a broker.
 func TestExplainDemo(t *testing.T) {
-	r := clitest.RunWithStdin(strings.ReplaceAll(clitest.TroubleLog(t), `"instance":"orders-7d9f"`, `"instance":"demo"`),
+	r := clitest.RunWithStdin(
+		strings.ReplaceAll(clitest.TroubleLog(t), `"instance":"orders-7d9f"`, `"instance":"demo"`),
 		"explain", "orders.v1/4/1048", "--group", "orders")
 	if r.Status != 0 || !strings.Contains(r.Out, "ackproxy dlq inspect --bootstrap k:9092 --letters") {
 		t.Errorf("got %+v, want a dlq command with --bootstrap", r)

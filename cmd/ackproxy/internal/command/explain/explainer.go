@@ -71,8 +71,9 @@ func (e *explainer) warnOnce(text string) {
 	cli.Warn(e.cmd)(text)
 }
 
-// dependsOnAssumedLimit reports whether the state of a record holds only with a delivery limit that was assumed.
-func dependsOnAssumedLimit(s *story.Story) bool { return s.AssumedLimit > 0 }
+// dependsOnAssumedDeliveryLimit reports whether the state of a record holds only with a delivery limit that was
+// assumed.
+func dependsOnAssumedDeliveryLimit(s *story.Story) bool { return s.AssumedLimit > 0 }
 
 // openSourceIfNeeded returns the brokers of a record's topic, or nil.
 func (e *explainer) openSourceIfNeeded(ctx context.Context, a *explanation) *sourceTopic {

@@ -24,7 +24,7 @@ import (
 
 // explanation is what the log has about one record.
 type explanation struct {
-	subject
+	recordToExplain
 	stories []*story.Story
 	err     error // why there are none
 
@@ -61,13 +61,13 @@ type topicLog struct {
 	warn  source.Warn
 }
 
-func (l *topicLog) explainRecord(ctx context.Context, s subject) (*explanation, error) {
+func (l *topicLog) explainRecord(ctx context.Context, s recordToExplain) (*explanation, error) {
 	search, err := fleet.Find(ctx, l.topic, s.Record, l.group, l.warn)
 	if err != nil {
 		return nil, err
 	}
 
-	a := &explanation{subject: s, log: &search.Findings.Log}
+	a := &explanation{recordToExplain: s, log: &search.Findings.Log}
 	a.stories, a.err = search.Stories()
 	a.dropStoriesOfOtherTopicIDs()
 
@@ -75,7 +75,9 @@ func (l *topicLog) explainRecord(ctx context.Context, s subject) (*explanation, 
 		if err := search.ConfirmSilent(ctx); err != nil {
 			return nil, err
 		}
-		a.progress = newGroupProgress([]subject{s}, func(group string) bool { return slices.Contains(groups, group) })
+		a.progress = newGroupProgress([]recordToExplain{s}, func(group string) bool {
+			return slices.Contains(groups, group)
+		})
 		if err := search.Found.Neighbours(ctx, groups, a.progress.addEvent); err != nil {
 			return nil, err
 		}
@@ -112,7 +114,12 @@ func sortGapsLatestFirst(gaps []coverage.Gap) []coverage.Gap {
 }
 
 // explainFromLog reads the log once for all records, because standard input cannot be read again.
-func explainFromLog(cmd *cobra.Command, in cli.LogInput, subjects []subject, group string) ([]*explanation, error) {
+func explainFromLog(
+	cmd *cobra.Command,
+	in cli.LogInput,
+	subjects []recordToExplain,
+	group string,
+) ([]*explanation, error) {
 	log, err := in.Open(cmd)
 	if err != nil {
 		return nil, err
@@ -134,9 +141,9 @@ func explainFromLog(cmd *cobra.Command, in cli.LogInput, subjects []subject, gro
 		}
 
 		a := &explanation{
-			subject: subjects[i],
-			log:     &found.Log,
-			gaps:    sortGapsLatestFirst(append(story.ReportedGaps(found.Events, ""), found.Log.Gaps...)),
+			recordToExplain: subjects[i],
+			log:             &found.Log,
+			gaps:            sortGapsLatestFirst(append(story.ReportedGaps(found.Events, ""), found.Log.Gaps...)),
 		}
 
 		a.stories, a.err = found.Stories(group)

@@ -27,7 +27,7 @@ type groupProgress struct {
 	groups map[groupPartition]*story.Progress
 }
 
-func newGroupProgress(subjects []subject, wants func(group string) bool) *groupProgress {
+func newGroupProgress(subjects []recordToExplain, wants func(group string) bool) *groupProgress {
 	p := &groupProgress{
 		topic:  subjects[0].Topic,
 		wants:  wants,

@@ -76,8 +76,8 @@ func (s *search) checkTopicAndMax(topic string) error {
 	return nil
 }
 
-// subject is a record to explain. Only the match of a search has more than its position.
-type subject struct {
+// recordToExplain is a record to explain. Only the match of a search has more than its position.
+type recordToExplain struct {
 	source.Record
 	topicID      string
 	key          *shownKey
@@ -88,7 +88,7 @@ type subject struct {
 // scanResult is one pass over a topic.
 type scanResult struct {
 	kafkalog.Visited
-	newest      []subject
+	newest      []recordToExplain
 	read, found int
 
 	// These explain a miss. They are counted only until the first match.
@@ -103,7 +103,7 @@ func (s *search) findNewestMatches(
 	cmd *cobra.Command,
 	topic *kafkalog.Topic,
 	conditions []condition,
-) ([]subject, error) {
+) ([]recordToExplain, error) {
 	stop := cli.ShowProgress(cmd, topic)
 	result, err := s.scanTopic(cmd, topic, conditions)
 	if errors.Is(err, kafkaread.ErrTopicDeleted) { // another may have its name now
@@ -151,14 +151,14 @@ func (s *search) scanTopic(
 	conditions []condition,
 ) (result *scanResult, err error) {
 	result = &scanResult{}
-	text := s.textForContainsHint(cmd)
+	text := s.valueToSuggestForContainsFlag(cmd)
 	isSimilar := containsText(text)
 	result.Visited, err = topic.Records(cli.ContextOf(cmd), s.since.Time, func(r *kgo.Record) {
 		result.read++
 		if !slices.ContainsFunc(conditions, func(met condition) bool { return !met(r) }) {
 			result.addMatch(r, s.max)
 		} else if result.found == 0 {
-			result.addMiss(r, text != "" && isSimilar(r))
+			result.addNonMatchingRecord(r, text != "" && isSimilar(r))
 		}
 	})
 	return result, err
@@ -166,7 +166,7 @@ func (s *search) scanTopic(
 
 func (s *scanResult) addMatch(r *kgo.Record, limit int) {
 	s.found++
-	match := subject{
+	match := recordToExplain{
 		Record:    source.Record{Topic: r.Topic, Partition: r.Partition, Offset: r.Offset},
 		key:       newShownKey(r.Key),
 		timestamp: r.Timestamp,
@@ -182,11 +182,11 @@ func (s *scanResult) addMatch(r *kgo.Record, limit int) {
 	}
 
 	s.newest = append(s.newest, match)
-	slices.SortStableFunc(s.newest, func(a, b subject) int { return a.timestamp.Compare(b.timestamp) })
+	slices.SortStableFunc(s.newest, func(a, b recordToExplain) int { return a.timestamp.Compare(b.timestamp) })
 	s.newest = s.newest[max(len(s.newest)-limit, 0):]
 }
 
-func (s *scanResult) addMiss(r *kgo.Record, similar bool) {
+func (s *scanResult) addNonMatchingRecord(r *kgo.Record, similar bool) {
 	if similar {
 		s.similar++
 	}
@@ -202,8 +202,8 @@ func (s *scanResult) addMiss(r *kgo.Record, similar bool) {
 	}
 }
 
-// textForContainsHint returns what the user has asked for exactly, and might find with --contains.
-func (s *search) textForContainsHint(cmd *cobra.Command) string {
+// valueToSuggestForContainsFlag returns what the user has asked for exactly, and might find with --contains.
+func (s *search) valueToSuggestForContainsFlag(cmd *cobra.Command) string {
 	switch {
 	case len(s.contains) > 0:
 		return ""

@@ -44,7 +44,8 @@ func TestSearchSourceTopic(t *testing.T) {
 	topic, _ := kafkaclient.Topic(t.Context(), client, "orders")
 	p := logtest.Proxy{Name: "pod", Group: "billing", Topic: "orders"}
 	log := string(p.Settle(nil, 0, 9, 1, "reject")) // of an earlier topic with the same name
-	log += strings.ReplaceAll(string(p.Settle(nil, 0, 3, 1, "accept")), p.TopicID(), audittopic.FormatTopicID(topic.TopicID))
+	log += strings.ReplaceAll(string(p.Settle(nil, 0, 3, 1, "accept")), p.TopicID(),
+		audittopic.FormatTopicID(topic.TopicID))
 	producer := audittopic.Producer{
 		Topics:  audittopic.Topics{Name: "audit"},
 		Options: options,

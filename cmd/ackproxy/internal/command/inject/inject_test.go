@@ -52,7 +52,8 @@ func TestInject(t *testing.T) {
 
 func TestOptedOutPodIsNamed(t *testing.T) {
 	const pod = `{kind: Pod, metadata: {labels: {ackproxy.io/inject: "false"}}, spec: {containers: [{name: a}]}}`
-	if r := clitest.RunWithStdin(pod, "inject", "-f", "-"); r.Status != 0 || !strings.Contains(r.Err, "deploy the output") {
+	if r := clitest.RunWithStdin(pod, "inject", "-f", "-"); r.Status != 0 ||
+		!strings.Contains(r.Err, "deploy the output") {
 		t.Errorf("got %+v, want to be told that the output removes the sidecar", r)
 	}
 }

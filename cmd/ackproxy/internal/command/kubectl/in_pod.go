@@ -51,7 +51,7 @@ func RunInPod(root *cobra.Command, args []string) int {
 		if listener, err := net.ListenUnix("unix", &net.UnixAddr{Name: shutdownSocket}); err != nil {
 			fmt.Fprintln(os.Stderr, "warning: commands will be killed when the pod stops:", err)
 		} else {
-			relayShutdown(ctx, listener)
+			stopConnectedCommandsAtShutdown(ctx, listener)
 		}
 		<-ctx.Done()
 		return 0
@@ -91,12 +91,12 @@ func (s *session) decodeAndStart(encoded string) error {
 
 	podShutdown.start(shutdownSocket, interrupt)
 	if s.StopsAtEOF {
-		go interruptAtEOF()
+		go interruptSelfAtStdinEOF()
 	}
 	return nil
 }
 
-func interruptAtEOF() {
+func interruptSelfAtStdinEOF() {
 	_, _ = io.Copy(io.Discard, os.Stdin) // an error also means that the user has gone
 	interrupt()
 }

@@ -107,7 +107,8 @@ func (i *invocation) dispatch() error {
 		return cli.UsageErrorf("this would check the web UI, and no sidecar (to see the sidecars, run: %s)",
 			suggest.Command("status"))
 	case i.isCommand("chaos"):
-		return cli.UsageErrorf("faults are injected in one sidecar (use kubectl exec POD -c ackproxy -- /ackproxy chaos)")
+		return cli.UsageErrorf(
+			"faults are injected in one sidecar (use kubectl exec POD -c ackproxy -- /ackproxy chaos)")
 	case i.isCommand("live"):
 		return cli.UsageErrorf("the chart runs the web UI (open it with: %s)",
 			i.suggestKubectlCommand("port-forward", "service/"+liveName, "9464"))

@@ -15,9 +15,9 @@ import (
 // shutdownSocket is an abstract socket, which needs no writable directory and exists only inside the pod.
 const shutdownSocket = "@ackproxy-operator-shutdown"
 
-// relayShutdown waits for ctx, tells all connected commands to stop, and returns when they have ended. The pod's grace
-// period limits that wait.
-func relayShutdown(ctx context.Context, listener *net.UnixListener) {
+// stopConnectedCommandsAtShutdown waits for ctx, tells all connected commands to stop, and returns when they have
+// ended. The pod's grace period limits that wait.
+func stopConnectedCommandsAtShutdown(ctx context.Context, listener *net.UnixListener) {
 	context.AfterFunc(ctx, func() { listener.Close() })
 
 	var commands sync.WaitGroup

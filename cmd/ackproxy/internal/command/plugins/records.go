@@ -30,7 +30,7 @@ func (b *broker) recreateTopicWithRecords(ctx context.Context) error {
 	}
 
 	for left := b.offset; left > 0; left -= math.MaxInt32 {
-		if err := b.skipOffsets(ctx, int32(min(left, math.MaxInt32))); err != nil {
+		if err := b.produceFillerBatch(ctx, int32(min(left, math.MaxInt32))); err != nil {
 			return err
 		}
 	}
@@ -47,7 +47,7 @@ func (b *broker) recreateTopicWithRecords(ctx context.Context) error {
 
 	headers = append(headers, kgo.RecordHeader{Key: "source", Value: []byte("ackproxy plugins check")})
 	var records []*kgo.Record
-	for i := range len(sample{}.types) {
+	for i := range len(ackSample{}.types) {
 		key := cmp.Or(b.key, fmt.Sprint("key-", i))
 		value := cmp.Or(b.value, fmt.Sprintf(`{"id": %d}`, i))
 		records = append(records, &kgo.Record{
@@ -67,17 +67,18 @@ func (b *broker) recreateTopicWithRecords(ctx context.Context) error {
 	return producer.ProduceSync(ctx, records...).FirstErr()
 }
 
-// skipOffsets writes a batch that only claims to have n records. The embedded broker believes its header.
-func (b *broker) skipOffsets(ctx context.Context, n int32) error {
+// produceFillerBatch writes a batch that only claims to have offsetsToSkip records. The embedded broker believes its
+// header.
+func (b *broker) produceFillerBatch(ctx context.Context, offsetsToSkip int32) error {
 	const afterLength, afterChecksum = 12, 21 // bytes of a batch
 	batch := kmsg.RecordBatch{
 		PartitionLeaderEpoch: -1,
 		Magic:                2,
-		LastOffsetDelta:      n - 1,
+		LastOffsetDelta:      offsetsToSkip - 1,
 		ProducerID:           -1,
 		ProducerEpoch:        -1,
 		FirstSequence:        -1,
-		NumRecords:           n,
+		NumRecords:           offsetsToSkip,
 	}
 
 	encoded := batch.AppendTo(nil)

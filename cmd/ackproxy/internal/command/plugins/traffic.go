@@ -18,15 +18,15 @@ import (
 	"github.com/ackproxy/ackproxy/policy"
 )
 
-// sample is one way in which a member acknowledges the three records that it has got.
-type sample struct {
+// ackSample is one way in which a member acknowledges the three records that it has got.
+type ackSample struct {
 	name    string
 	types   [3]int8
 	carrier policy.Carrier
 	epoch   int32 // the share session's epoch: 1 is the next one, and -1 closes it
 }
 
-var samples = []sample{
+var samples = []ackSample{
 	{"accept", [3]int8{policy.Accept, policy.Accept, policy.Accept}, policy.ShareFetch, 1},
 	{"reject", [3]int8{policy.Reject, policy.Reject, policy.Reject}, policy.ShareAcknowledge, 1},
 	{"mixed", [3]int8{policy.Accept, policy.Release, policy.Reject}, policy.ShareFetch, 1},
@@ -36,7 +36,7 @@ var samples = []sample{
 }
 
 // afterRenew is what a member sends when it has finished the records that it has renewed.
-var afterRenew = sample{
+var afterRenew = ackSample{
 	name:    "later",
 	types:   [3]int8{policy.Accept, policy.Accept, policy.Accept},
 	carrier: policy.ShareAcknowledge,
@@ -190,7 +190,7 @@ func (m *member) fetchInNewSession(ctx context.Context, from *kgo.Broker) error 
 	return nil
 }
 
-func (m *member) buildAckRequest(s sample) kmsg.Request {
+func (m *member) buildAckRequest(s ackSample) kmsg.Request {
 	last := m.offset + int64(len(s.types)-1)
 	if s.carrier == policy.ShareFetch {
 		return &kmsg.ShareFetchRequest{

@@ -95,7 +95,7 @@ func (t *trial) run(ctx context.Context, printed io.Writer) (r *trialReport) {
 	r.BudgetMs = cmp.Or(toMilliseconds(t.policy.Timeout), r.BudgetMs)
 
 	if t.policy.Origin() == "" {
-		warnOfRealSettings(printed, r.Name)
+		warnPluginIsNotSandboxed(printed, r.Name)
 	}
 
 	for _, s := range samples {
@@ -118,8 +118,8 @@ func (t *trial) run(ctx context.Context, printed io.Writer) (r *trialReport) {
 	return r
 }
 
-// warnOfRealSettings is for a plugin that no sandbox can hold. A person gets time to stop the command.
-func warnOfRealSettings(w io.Writer, name string) {
+// warnPluginIsNotSandboxed is for a plugin that no sandbox can hold. A person gets time to stop the command.
+func warnPluginIsNotSandboxed(w io.Writer, name string) {
 	fmt.Fprintf(w,
 		"warning: %s will get invented records, with the real settings: whatever a plugin writes or calls is real\n",
 		term.Visible(name))
@@ -178,7 +178,7 @@ func (w pluginLogWriter) Write(line []byte) (int, error) {
 
 // runSampleRounds sends the rounds of one sample, until the plugin fails. It returns false if no other sample can be
 // tried either.
-func (t *trial) runSampleRounds(ctx context.Context, s sample) (goOn bool) {
+func (t *trial) runSampleRounds(ctx context.Context, s ackSample) (goOn bool) {
 	r := t.report
 	// an earlier sample may have ended its process
 	if !t.pollUntil(ctx, func() bool { return t.plugin.Ready() == nil }) {
@@ -209,7 +209,7 @@ func (t *trial) runSampleRounds(ctx context.Context, s sample) (goOn bool) {
 		}
 
 		if failure == nil && r.Observes {
-			failure = t.awaitObserved(ctx, before)
+			failure = t.awaitPluginObservedOutcome(ctx, before)
 		}
 		if one.Rounds == 1 || failure != nil {
 			one.Acknowledged = describeRequest(&o.Request, t.traffic.topic)
@@ -235,7 +235,10 @@ func (t *trial) runSampleRounds(ctx context.Context, s sample) (goOn bool) {
 
 // deliverAndAckSample sends a sample once, and returns what the proxy has seen. If the policy has changed a Renew, the
 // member then accepts its records, and later says what became of that.
-func (t *trial) deliverAndAckSample(ctx context.Context, s sample) (o *policy.Outcome, later string, err error) {
+func (t *trial) deliverAndAckSample(
+	ctx context.Context,
+	s ackSample,
+) (o *policy.Outcome, followUpAcceptResult string, err error) {
 	m, err := t.broker.deliverToNewMember(ctx, t.proxyAddr)
 	if err != nil {
 		return nil, "", err
@@ -253,14 +256,14 @@ func (t *trial) deliverAndAckSample(ctx context.Context, s sample) (o *policy.Ou
 		return nil, "", err
 	}
 
-	later = describeRequest(&next.Request, t.traffic.topic)
+	followUpAcceptResult = describeRequest(&next.Request, t.traffic.topic)
 	if next.Decision != nil {
-		later += "; " + describeDecision(next.Decision)
+		followUpAcceptResult += "; " + describeDecision(next.Decision)
 	}
-	return o, later + "; broker: " + describeBrokerResponse(next), nil
+	return o, followUpAcceptResult + "; broker: " + describeBrokerResponse(next), nil
 }
 
-func (t *trial) ackAndAwaitOutcome(ctx context.Context, m *member, s sample) (*policy.Outcome, error) {
+func (t *trial) ackAndAwaitOutcome(ctx context.Context, m *member, s ackSample) (*policy.Outcome, error) {
 	_, _ = m.client.SeedBrokers()[0].Request(ctx, m.buildAckRequest(s)) // a plugin may close the connection
 	select {
 	case o := <-t.outcomes:
@@ -277,8 +280,8 @@ func (t *trial) ackAndAwaitOutcome(ctx context.Context, m *member, s sample) (*p
 	}
 }
 
-// awaitObserved waits until the plugin has handled the outcome that was sent after before.
-func (t *trial) awaitObserved(ctx context.Context, before host.Stats) error {
+// awaitPluginObservedOutcome waits until the plugin has handled the outcome that was sent after before.
+func (t *trial) awaitPluginObservedOutcome(ctx context.Context, before host.Stats) error {
 	var down error
 	taken := func() bool { return t.plugin.Stats().Observed > before.Observed }
 	t.pollUntil(ctx, func() bool {

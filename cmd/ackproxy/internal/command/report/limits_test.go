@@ -38,7 +38,8 @@ func TestReportBeginsWithAPause(t *testing.T) {
 		}
 	}
 
-	if r := clitest.RunWithStdin(l.String(), "report", "-", "--group", "mail"); strings.Contains(r.Out, "database-down") {
+	if r := clitest.RunWithStdin(l.String(), "report", "-", "--group", "mail"); strings.Contains(r.Out,
+		"database-down") {
 		t.Errorf("want nothing about another group's pause:\n%s", r.Out)
 	}
 

@@ -62,7 +62,8 @@ func TestFirstLinesHaveTheLagAndTheOldestRecord(t *testing.T) {
 		t.Errorf("the oldest record has waited %v, want an hour", got)
 	}
 	const want = "Lag: 3; the oldest record has waited at least "
-	if got := firstParagraph(clitest.RunWithStdin("", "report", "--upstream", address).Out); !strings.Contains(got, want) {
+	if got := firstParagraph(clitest.RunWithStdin("", "report", "--upstream", address).Out); !strings.Contains(got,
+		want) {
 		t.Errorf("the report begins with %q, want %q in that", got, want)
 	}
 }

@@ -222,12 +222,12 @@ func (o *options) analyzeLog(cmd *cobra.Command) (*analysis, error) {
 		return nil, err
 	}
 
-	o.markIfProxyMemoryTooShort(a)
+	o.markIfProxyBufferMissesPeriod(a)
 	return a, o.readInput(cmd, a)
 }
 
-// markIfProxyMemoryTooShort keeps the last seconds of a busy proxy from passing for the period.
-func (o *options) markIfProxyMemoryTooShort(a *analysis) {
+// markIfProxyBufferMissesPeriod keeps the last seconds of a busy proxy from passing for the period.
+func (o *options) markIfProxyBufferMissesPeriod(a *analysis) {
 	r := o.in.Running
 	hasOnlyRecentEvents := r != nil && r.Files == nil && !r.FromStart
 	if !hasOnlyRecentEvents || r.First.Before(cmp.Or(a.since, time.Now().Add(-defaultPeriod))) {

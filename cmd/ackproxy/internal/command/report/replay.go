@@ -68,8 +68,8 @@ func (o *options) replayCommandsForFinding(
 	return nil
 }
 
-// recovery has the commands for records that may be lost, although no finding can say so.
-type recovery struct {
+// replaySuggestion has the commands for records that may be lost, although no finding can say so.
+type replaySuggestion struct {
 	Group    string         `json:"group"`
 	Topic    string         `json:"topic"`
 	Kind     ledger.Outcome `json:"kind"` // the outcome of the listed records
@@ -77,11 +77,15 @@ type recovery struct {
 	Commands []string       `json:"replay_commands"`
 }
 
-func (o *options) findRecoveries(cmd *cobra.Command, a *analysis, r *findings.Report) (all []recovery) {
+func (o *options) suggestReplaysForPossibleLosses(
+	cmd *cobra.Command,
+	a *analysis,
+	r *findings.Report,
+) (all []replaySuggestion) {
 	for i := range r.Topics {
 		t := &r.Topics[i]
 		add := func(kind ledger.Outcome, format string) {
-			all = append(all, recovery{
+			all = append(all, replaySuggestion{
 				Group:    t.Group,
 				Topic:    t.Topic,
 				Kind:     kind,
@@ -101,7 +105,7 @@ func (o *options) findRecoveries(cmd *cobra.Command, a *analysis, r *findings.Re
 	return all
 }
 
-func (p *printer) printRecoveries(all []recovery) {
+func (p *printer) printReplaySuggestions(all []replaySuggestion) {
 	for _, r := range all[:min(len(all), maxRecoveries)] {
 		p.printWrapped(term.Plain, "", "", r.Text)
 		p.printReplayCommands(r.Commands)

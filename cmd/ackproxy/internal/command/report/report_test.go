@@ -97,7 +97,8 @@ billing  pod-b  worker        500       500         0         0        0        
 		t.Errorf("report: got status %d\n%s%s\nwant\n%s", r.Status, r.Out, r.Err, want)
 	}
 
-	if r := clitest.RunWithStdin(healthy().String(), "report", "-o", "json"); !strings.Contains(r.Out, `"findings":[]`) ||
+	if r := clitest.RunWithStdin(healthy().String(), "report", "-o", "json"); !strings.Contains(r.Out,
+		`"findings":[]`) ||
 		strings.Count(r.Out, "\n") != 1 {
 		t.Errorf("got %+v, want one line with empty findings", r)
 	}

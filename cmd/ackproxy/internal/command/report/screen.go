@@ -217,7 +217,7 @@ func (p *printer) printScreenWithLayout(s *screen, l layout) {
 
 	fmt.Fprintln(p.w)
 	if !l.crowded {
-		p.printRecoveries(s.Recoveries)
+		p.printReplaySuggestions(s.Recoveries)
 	}
 	if !p.knowsRulesFile && slices.ContainsFunc(shown, func(f *finding) bool {
 		return f.Command != "" || f.End != ""
@@ -298,7 +298,8 @@ func (p *printer) printLogGaps(gaps []*finding, l layout) {
 				proxies = append(proxies, cmp.Or(other.Proxy, "(no proxy named)"))
 			}
 			more := english.GroupedCount(int64(len(proxies)), "more gap")
-			p.printWrapped(term.Bold, "", indent, fmt.Sprintf("The audit log has %s: %s.", more, term.JoinFirst(proxies, 10)))
+			p.printWrapped(term.Bold, "",
+				indent, fmt.Sprintf("The audit log has %s: %s.", more, term.JoinFirst(proxies, 10)))
 			return
 		}
 

@@ -71,7 +71,7 @@ func (p *printer) printTimeline(g *triage.Group) {
 		name := term.Visible(strings.TrimSuffix(r.Name+": "+r.Detail, ": "))
 		label := ""
 		if r.Label != "" {
-			label = truncatedNameCell(p.stripOnlyProxyName(r.Label))
+			label = truncatedNameCell(p.stripProxyNameIfSingleProxy(r.Label))
 		}
 
 		shown := name

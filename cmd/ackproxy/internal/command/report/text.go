@@ -49,8 +49,8 @@ type printer struct {
 	loneProxy      string // the name of the only proxy, if there is no other
 }
 
-// stripOnlyProxyName shortens a label for people. JSON keeps the whole label.
-func (p *printer) stripOnlyProxyName(label string) string {
+// stripProxyNameIfSingleProxy shortens a label for people. JSON keeps the whole label.
+func (p *printer) stripProxyNameIfSingleProxy(label string) string {
 	if p.loneProxy == "" {
 		return label
 	}

@@ -103,7 +103,7 @@ func (p *printer) triageRow(g *triage.Group) []string {
 	failed := g.Timeline.Failed[:]
 	top := max(slices.Max(accepted), slices.Max(failed))
 	return []string{term.Visible(g.Group), state, since, records, p.sparkline(accepted, top), p.sparkline(failed, top),
-		p.stripOnlyProxyName(causesText(g))}
+		p.stripProxyNameIfSingleProxy(causesText(g))}
 }
 
 // causesText begins with the trouble itself, and not with the limit that holds it back.

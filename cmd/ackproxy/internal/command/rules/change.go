@@ -16,8 +16,8 @@ type change struct {
 	noSlowStart *rules.Rule     // for the record of ended rules, where it ends slow start
 }
 
-// applyTo also removes the pauses that have expired.
-func (c *change) applyTo(before *ruleedit.Document) (d *ruleedit.Document, err error) {
+// applyAndDropExpiredPauses also removes the pauses that have expired.
+func (c *change) applyAndDropExpiredPauses(before *ruleedit.Document) (d *ruleedit.Document, err error) {
 	d = before
 	for i := range before.Rules {
 		r := &before.Rules[i]
@@ -87,6 +87,7 @@ func (c *change) hasExpired() bool {
 // anyRulePauses reports whether one of some rules pauses members of a group on a proxy.
 func anyRulePauses(all []*rules.Rule, group, proxy string) bool {
 	return slices.ContainsFunc(all, func(r *rules.Rule) bool {
-		return r.Do.Pause && !r.DryRun && pattern.MatchesAny(r.Match.Group, group) && pattern.MatchesAny(r.Match.Proxy, proxy)
+		return r.Do.Pause && !r.DryRun && pattern.MatchesAny(r.Match.Group, group) &&
+			pattern.MatchesAny(r.Match.Proxy, proxy)
 	})
 }

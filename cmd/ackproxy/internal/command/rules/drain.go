@@ -25,7 +25,7 @@ const (
 
 // trackHeldRecords remembers the runs that have not been seen to finish, because a later run knows nothing of their
 // records.
-func (w *watch) trackHeldRecords(p proxy) {
+func (w *rolloutWatch) trackHeldRecords(p proxy) {
 	earlier, held := w.holding[p.name]
 	if p.status == nil || (held && !earlier.status.Started.Equal(p.status.Started)) {
 		return
@@ -39,7 +39,7 @@ func (w *watch) trackHeldRecords(p proxy) {
 }
 
 // mayHoldRecordsFromBeforeStart reports whether members may still have records from before the start of a proxy.
-func (w *watch) mayHoldRecordsFromBeforeStart(p *proxy) bool {
+func (w *rolloutWatch) mayHoldRecordsFromBeforeStart(p *proxy) bool {
 	age := time.Since(p.status.Started)
 	groups := w.pausedGroups(p)
 	isBusy := func(g proxystatus.Group) bool { return g.Held != nil && g.Held.NoFetch }
@@ -48,7 +48,7 @@ func (w *watch) mayHoldRecordsFromBeforeStart(p *proxy) bool {
 }
 
 // notDrainedReason returns why a proxy is not known to be drained, as a phrase that follows its name, or "".
-func (w *watch) notDrainedReason(p *proxy) string {
+func (w *rolloutWatch) notDrainedReason(p *proxy) string {
 	if !w.change.affectsProxy(p.name) {
 		return ""
 	}
@@ -87,13 +87,13 @@ func describeHeldRecords(held *proxystatus.Held) string {
 }
 
 // isHeldStateUnknown reports whether a proxy may have members that hold records, and does not say so.
-func (w *watch) isHeldStateUnknown(p *proxy) bool {
+func (w *rolloutWatch) isHeldStateUnknown(p *proxy) bool {
 	return p.status == nil || (!p.status.NamesAllGroups() && len(w.pausedGroups(p)) == 0)
 }
 
 // unresponsiveProxiesLikelyAffected is about the unresponsive proxies that are not known to serve the group. Any of
 // them may have got a member of it since. It returns those for which that is likely, and warns of the others.
-func (w *watch) unresponsiveProxiesLikelyAffected() (likely []string) {
+func (w *rolloutWatch) unresponsiveProxiesLikelyAffected() (likely []string) {
 	var others []string
 	for _, id := range slices.Sorted(maps.Keys(w.unresponsive)) {
 		p := w.unresponsive[id]
@@ -101,7 +101,7 @@ func (w *watch) unresponsiveProxiesLikelyAffected() (likely []string) {
 		case !w.change.affectsProxy(p.name), slices.ContainsFunc(w.latest, func(known proxy) bool {
 			return known.id == id
 		}):
-		case p.mayHaveAnyGroup(), slices.ContainsFunc(w.latest, p.isReplicaOf), w.mayShareRulesFile(&p):
+		case p.isGroupListIncomplete(), slices.ContainsFunc(w.latest, p.isReplicaOf), w.mayShareRulesFile(&p):
 			likely = append(likely, p.name)
 		default:
 			others = append(others, p.name)
@@ -117,12 +117,12 @@ func (w *watch) unresponsiveProxiesLikelyAffected() (likely []string) {
 
 // mayShareRulesFile reports whether an unresponsive proxy has had the same rules. An empty file says nothing about a
 // pod of another workload, because all applications begin with one.
-func (w *watch) mayShareRulesFile(p *proxy) bool {
+func (w *rolloutWatch) mayShareRulesFile(p *proxy) bool {
 	last := proxy{status: p.lastStatus}
 	return last.hasRulesChecksum(w.before.Checksum()) && (len(w.before.Rules) > 0 || roster.WorkloadOf(p.name) == "")
 }
 
-func (w *watch) awaitDrain() error {
+func (w *rolloutWatch) awaitDrain() error {
 	w.out.Drained = new(false)
 	w.retryProxiesWithoutStatus()
 	holding := w.pollUntilNonePending(cmp.Or(w.timeout, drainTimeout), w.notDrainedReason, func([]string) {})
@@ -182,7 +182,7 @@ func (w *watch) awaitDrain() error {
 }
 
 // addHeldRecordsToResult adds to the result what a proxy says its members hold.
-func (w *watch) addHeldRecordsToResult(p *proxy) {
+func (w *rolloutWatch) addHeldRecordsToResult(p *proxy) {
 	for _, g := range w.pausedGroups(p) {
 		if i := slices.IndexFunc(w.out.Proxies, func(r proxyResult) bool { return r.Name == p.name }); i >= 0 {
 			w.out.Proxies[i].Held = g.Held

@@ -107,7 +107,7 @@ type edit struct {
 	ctx     context.Context
 	out     *output
 	store   store
-	observe observer
+	observe proxyStatusQuery
 
 	change        change
 	before, after *ruleedit.Document
@@ -131,7 +131,7 @@ func (o *options) runEdit(cmd *cobra.Command, r request) error {
 		e.observe = newAuditTopicObserver(topic)
 	}
 
-	if err := e.selectStoreAndObserver(cmd); err != nil {
+	if err := e.locateRulesFileAndProxies(cmd); err != nil {
 		return toExitError(err)
 	}
 	if err := e.checkAndWriteChange(); err != nil {
@@ -176,8 +176,8 @@ func (o *options) checkFlags(cmd *cobra.Command) error {
 	return nil
 }
 
-// selectStoreAndObserver finds the file, and the proxies unless --from has named them.
-func (e *edit) selectStoreAndObserver(cmd *cobra.Command) error {
+// locateRulesFileAndProxies finds the file, and the proxies unless --from has named them.
+func (e *edit) locateRulesFileAndProxies(cmd *cobra.Command) error {
 	baseURL, err := cli.LocalAdminURL(e.admin)
 	if err != nil {
 		return err
@@ -222,7 +222,7 @@ func (e *edit) applyChangeInMemory(text []byte) (after *ruleedit.Document, err e
 	if e.change, err = e.plan(e.before); err != nil {
 		return nil, err
 	}
-	e.after, err = e.change.applyTo(e.before)
+	e.after, err = e.change.applyAndDropExpiredPauses(e.before)
 	return e.after, err
 }
 

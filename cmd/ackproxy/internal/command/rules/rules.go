@@ -60,11 +60,13 @@ replace a dry run with its name. With type: fetch, these limit the deliveries to
 				return cli.UsageErrorf("rule %d: %s", i+1, term.Visible(err.Error()))
 			}
 			if strings.HasPrefix(e.Name, ruleedit.PausePrefix) {
-				return cli.UsageErrorf("rule %d: names that begin with %s are reserved for ackproxy pause (write another)",
+				return cli.UsageErrorf(
+					"rule %d: names that begin with %s are reserved for ackproxy pause (write another)",
 					i+1, ruleedit.PausePrefix)
 			}
 			if slices.Contains(names, e.Name) {
-				return cli.UsageErrorf("rule %d: an earlier one has the name %s (write another)", i+1, term.Visible(e.Name))
+				return cli.UsageErrorf("rule %d: an earlier one has the name %s (write another)",
+					i+1, term.Visible(e.Name))
 			}
 
 			entries = append(entries, e)

@@ -35,8 +35,8 @@ func (p *proxy) hasRulesChecksum(sum string) bool {
 	return p.anyRuleSet(func(set proxystatus.RuleSet) bool { return set.SHA256 == sum })
 }
 
-// mayHaveAnyGroup is for an unresponsive proxy.
-func (p *proxy) mayHaveAnyGroup() bool {
+// isGroupListIncomplete is for an unresponsive proxy.
+func (p *proxy) isGroupListIncomplete() bool {
 	return len(p.groups) == 0 || (p.lastStatus != nil && p.lastStatus.GroupsOmitted > 0)
 }
 
@@ -57,8 +57,8 @@ func failedSnapshot(reason string) fleetSnapshot {
 	return fleetSnapshot{gaps: []string{reason}, failed: true}
 }
 
-// observer queries the proxies. It may reuse what settled has by id, instead of querying those again.
-type observer func(ctx context.Context, settled map[string]proxy) fleetSnapshot
+// proxyStatusQuery queries the proxies. It may reuse what settled has by id, instead of querying those again.
+type proxyStatusQuery func(ctx context.Context, settled map[string]proxy) fleetSnapshot
 
 func snapshotFromRoster(r roster.Roster, err error) fleetSnapshot {
 	if err != nil {
@@ -104,7 +104,7 @@ func snapshotFromRoster(r roster.Roster, err error) fleetSnapshot {
 // adminPortTimeout limits the wait for one response of an admin port.
 const adminPortTimeout = 5 * time.Second
 
-func newAdminPortObserver(baseURL string, warn source.Warn) observer {
+func newAdminPortObserver(baseURL string, warn source.Warn) proxyStatusQuery {
 	return func(ctx context.Context, _ map[string]proxy) fleetSnapshot {
 		ctx, cancel := context.WithTimeout(ctx, adminPortTimeout)
 		defer cancel()
@@ -114,7 +114,7 @@ func newAdminPortObserver(baseURL string, warn source.Warn) observer {
 
 // newAuditTopicObserver reads an hour of heartbeats only once, for the proxies that have become unresponsive. It gives
 // up in time for a pause to be of use: the audit's cluster may be a part of the incident.
-func newAuditTopicObserver(topic *kafkalog.Topic) observer {
+func newAuditTopicObserver(topic *kafkalog.Topic) proxyStatusQuery {
 	const readTime = 15 * time.Second
 	began := time.Time{}
 	var watcher proxies.Watcher

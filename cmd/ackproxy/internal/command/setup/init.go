@@ -120,7 +120,8 @@ func connectionYAML(cmd *cobra.Command, upstream *config.Upstream) (text string,
 
 	if path != "" {
 		if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() {
-			return "", cli.UsageErrorf("--command-config: the proxy must be able to read it again (name a regular file)")
+			return "", cli.UsageErrorf(
+				"--command-config: the proxy must be able to read it again (name a regular file)")
 		}
 		text = "kafka_client:                  # the brokers, TLS, and ackproxy's own credentials\n" +
 			"  properties: " + quoteYAML(path) + "\n"

@@ -116,7 +116,7 @@ func (f *eventFilter) inPeriod(at time.Time) bool {
 
 // matchLine reports whether a line matches. The error says that it is damaged. With buffer, f.topics keeps a line that
 // matches unless its topic turns out to be another.
-func (f *eventFilter) matchLine(line []byte, buffer bool) (bool, error) {
+func (f *eventFilter) matchLine(line []byte, bufferIfTopicUnknown bool) (bool, error) {
 	if !f.mayMatchUnparsed(line) {
 		return false, nil
 	}
@@ -124,7 +124,7 @@ func (f *eventFilter) matchLine(line []byte, buffer bool) (bool, error) {
 	if err != nil || !f.matchesIgnoringTopic(e) {
 		return false, err
 	}
-	return f.topics == nil || f.topics.matchOrBuffer(e, line, buffer), nil
+	return f.topics == nil || f.topics.matchOrBuffer(e, line, bufferIfTopicUnknown), nil
 }
 
 // matchesIgnoringTopic reports whether an event matches, apart from its topic. Offset and type must match the same

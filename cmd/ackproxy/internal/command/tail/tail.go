@@ -126,7 +126,7 @@ func (t *tail) followTopic(cmd *cobra.Command, from *cli.From) error {
 
 	selection := &kafkalog.Selection{Match: matches, Last: t.backlogEvents, Since: t.filter.since.Time}
 	if topics := t.filter.topics; topics != nil {
-		selection.Revised = topics.takeRevisedFlag
+		selection.Revised = topics.takeLateMatchFlag
 		topics.lookUpID = func() string { return lookUpTopicID(cli.ContextOf(cmd), topic, topics.wanted) }
 	}
 

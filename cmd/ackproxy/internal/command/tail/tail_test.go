@@ -57,7 +57,8 @@ func TestTailFilter(t *testing.T) {
 		"--type policy.action":            0,
 		"--type reject --verdict refused": 0,
 	} {
-		r := clitest.RunWithStdin(clitest.TroubleLog(t), append([]string{"tail", "-o", "json"}, strings.Fields(args)...)...)
+		r := clitest.RunWithStdin(clitest.TroubleLog(t),
+			append([]string{"tail", "-o", "json"}, strings.Fields(args)...)...)
 		if got := strings.Count(r.Out, "\n"); got != want || r.Status != 0 {
 			t.Errorf("%s: %d lines, want %d; status %d, %s", args, got, want, r.Status, r.Err)
 		}

@@ -105,7 +105,7 @@ func (m *topicMatcher) resolveTopicID(id string, matches bool) {
 
 // matchOrBuffer reports whether an event that all other filters accept is about the wanted topic. If that is not known
 // yet, the result is false, and with buffer a copy of the line is kept for takeLateMatches.
-func (m *topicMatcher) matchOrBuffer(e *story.Event, line []byte, buffer bool) bool {
+func (m *topicMatcher) matchOrBuffer(e *story.Event, line []byte, bufferIfTopicUnknown bool) bool {
 	t := &e.Target
 	if t.Topic != "" || t.TopicID == "" {
 		return t.Topic == m.wanted || t.TopicID == m.wanted
@@ -134,7 +134,7 @@ func (m *topicMatcher) matchOrBuffer(e *story.Event, line []byte, buffer bool) b
 	}
 
 	switch {
-	case !buffer:
+	case !bufferIfTopicUnknown:
 	case m.bufferedBytes+len(line) > maxBufferedBytes:
 		l.dropped++
 	default:
@@ -153,9 +153,9 @@ func (m *topicMatcher) takeLateMatches() [][]byte {
 	return released
 }
 
-// takeRevisedFlag reports whether a line has turned out to match since the last call, after matchOrBuffer had refused
+// takeLateMatchFlag reports whether a line has turned out to match since the last call, after matchOrBuffer had refused
 // it.
-func (m *topicMatcher) takeRevisedFlag() bool {
+func (m *topicMatcher) takeLateMatchFlag() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	revised := m.revised
@@ -177,7 +177,7 @@ func (m *topicMatcher) wantedNameForID(id string) string {
 func (m *topicMatcher) skippedEventsWarning() string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if len(m.undecided) == 0 || (len(m.wanted) == idLength && !m.sawWantedAsName()) {
+	if len(m.undecided) == 0 || (len(m.wanted) == idLength && !m.sawWantedTopicName()) {
 		return ""
 	}
 	list := term.JoinFirst(slices.Sorted(maps.Keys(m.undecided)), 3)
@@ -187,8 +187,8 @@ func (m *topicMatcher) skippedEventsWarning() string {
 // idLength is the length of a topic's id as text.
 const idLength = 22
 
-// sawWantedAsName reports whether a line had what is wanted as the name of a topic. The caller holds m.mu.
-func (m *topicMatcher) sawWantedAsName() bool {
+// sawWantedTopicName reports whether a line had what is wanted as the name of a topic. The caller holds m.mu.
+func (m *topicMatcher) sawWantedTopicName() bool {
 	for id, matches := range m.matches {
 		if matches && id != m.wanted {
 			return true

@@ -58,11 +58,11 @@ func findBlockList(text string, key, items *yaml.Node) (b blockList, found bool)
 }
 
 // lastMatchingLineStart returns the start of the last line of a rule that passes a test.
-func (b blockList) lastMatchingLineStart(i int, counts func(line string) bool) int {
-	last := b.dashes[i]
+func (b blockList) lastMatchingLineStart(ruleIndex int, matches func(line string) bool) int {
+	last := b.dashes[ruleIndex]
 	end := len(b.text)
-	if i+1 < len(b.dashes) {
-		end = b.dashes[i+1]
+	if ruleIndex+1 < len(b.dashes) {
+		end = b.dashes[ruleIndex+1]
 	}
 
 	at := last
@@ -70,7 +70,7 @@ func (b blockList) lastMatchingLineStart(i int, counts func(line string) bool) i
 		if documentMarker.MatchString(line) {
 			break
 		}
-		if counts(line) {
+		if matches(line) {
 			last = at
 		}
 		at += len(line)

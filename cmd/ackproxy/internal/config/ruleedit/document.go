@@ -145,7 +145,7 @@ func normalizeEncoding(b []byte) (text string, encode func(string) []byte) {
 }
 
 // findRuleList finds a list of so many rules.
-func findRuleList(text string, length int) (l ruleList, found bool) {
+func findRuleList(text string, ruleCount int) (l ruleList, found bool) {
 	root, err := parseNode(text)
 	if err != nil || root.Kind != yaml.MappingNode || len(root.Content) != 2 {
 		return nil, false
@@ -154,7 +154,7 @@ func findRuleList(text string, length int) (l ruleList, found bool) {
 	key := root.Content[0]
 	items := root.Content[1]
 	isNull := items.Tag == "!!null"
-	if (items.Kind != yaml.SequenceNode && !isNull) || len(items.Content) != length {
+	if (items.Kind != yaml.SequenceNode && !isNull) || len(items.Content) != ruleCount {
 		return nil, false
 	}
 

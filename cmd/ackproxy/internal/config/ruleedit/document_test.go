@@ -90,7 +90,8 @@ func TestPauseAndResumeLeaveNoTrace(t *testing.T) {
 				for _, order := range [][2]*Entry{{one, other}, {other, one}} {
 					resumed := edit(edit(paused.Without(order[0].Name)).Without(order[1].Name))
 					if !bytes.Equal(resumed.Bytes, original.Bytes) {
-						t.Errorf("rules after resuming: got\n%s\nfrom the paused\n%s\nwant the original\n%s", resumed.Bytes, paused.Bytes, original.Bytes)
+						t.Errorf("rules after resuming: got\n%s\nfrom the paused\n%s\nwant the original\n%s",
+							resumed.Bytes, paused.Bytes, original.Bytes)
 					}
 				}
 			})

@@ -33,7 +33,7 @@ func TestGroupsThatAreHeldBack(t *testing.T) {
 	}}
 
 	out := make(chan prometheus.Metric, 10)
-	collectHeldBack(out, limits, roster.Roster{Proxies: []roster.Proxy{{Status: status}, {}}})
+	collectFetchLimits(out, limits, roster.Roster{Proxies: []roster.Proxy{{Status: status}, {}}})
 	close(out)
 
 	var got []string

@@ -74,14 +74,14 @@ func (p *Page) Collect(out chan<- prometheus.Metric) {
 	p.collectLag(out)
 	report := p.live.Report()
 	collectFindings(out, report.Findings)
-	collectLosses(out, report)
+	collectLossesAndDeadLetters(out, report)
 	collectChecks(out, report.Topics)
 
 	if p.monitor == nil {
 		return
 	}
 
-	collectHeldBack(out, report.Limits, p.monitor.cachedRoster())
+	collectFetchLimits(out, report.Limits, p.monitor.cachedRoster())
 	s := p.monitor.summarizeFleet()
 	up := int64(0)
 	if s.Complete() {
@@ -143,9 +143,9 @@ func (p *Page) collectLag(out chan<- prometheus.Metric) {
 	lags.emitMetrics(out, shareLagDesc, 3)
 }
 
-// collectHeldBack uses two sources. Statuses show a rule before it has affected a fetch. Limit events also cover
+// collectFetchLimits uses two sources. Statuses show a rule before it has affected a fetch. Limit events also cover
 // policies and release 0.8.0. The removal of a pod does not count, because the lag stays meaningful.
-func collectHeldBack(out chan<- prometheus.Metric, limits []findings.FetchLimit, fleet roster.Roster) {
+func collectFetchLimits(out chan<- prometheus.Metric, limits []findings.FetchLimit, fleet roster.Roster) {
 	heldBack := gauges{}
 	add := func(group string) {
 		if len(heldBack) < maxSeries {
@@ -223,7 +223,7 @@ func causeLabel(f *findings.Finding) string {
 	return ""
 }
 
-func collectLosses(out chan<- prometheus.Metric, report *findings.Report) {
+func collectLossesAndDeadLetters(out chan<- prometheus.Metric, report *findings.Report) {
 	lost := gauges{}
 	for _, f := range report.Findings {
 		// those have a dead letter, and an alert of their own

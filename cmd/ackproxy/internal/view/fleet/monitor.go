@@ -132,7 +132,7 @@ func (m *monitor) handleEvent(e *story.Event) {
 	defer m.mu.Unlock()
 
 	m.eventCount++
-	if group := confirmedGroup(e); group != "" { // events of groups that are not selected do not get here
+	if group := groupIfBrokerConfirmed(e); group != "" { // events of groups that are not selected do not get here
 		m.runs.GetOrAdd(e.Stream.ID).AddGroup(group)
 	}
 
@@ -160,9 +160,9 @@ func (m *monitor) handleEvent(e *story.Event) {
 	}
 }
 
-// confirmedGroup returns the group of an event, if that shows that the broker has confirmed it. A heartbeat names a
-// group only some seconds after its first delivery, and never one that is idle or paused.
-func confirmedGroup(e *story.Event) string {
+// groupIfBrokerConfirmed returns the group of an event, if that shows that the broker has confirmed it. A heartbeat
+// names a group only some seconds after its first delivery, and never one that is idle or paused.
+func groupIfBrokerConfirmed(e *story.Event) string {
 	switch {
 	case e.Type == event.TypeAcquire:
 		return e.Target.Group

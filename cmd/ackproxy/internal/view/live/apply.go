@@ -13,7 +13,7 @@ type transition func(story.Latest, *story.Event, int64) story.Latest
 // applyToOffsets applies an event to offsets that it treats alike. It returns the number of records for which the event
 // is no repetition.
 func (m *model) applyToOffsets(
-	w *window,
+	w *partitionWindow,
 	e *story.Event,
 	actor *member,
 	next transition,
@@ -62,7 +62,7 @@ func (m *model) latestHolder(d *delivery, actor *member) *member {
 	return cmp.Or(known, d.holder, actor)
 }
 
-func (m *model) applyAcquire(w *window, e *story.Event, actor *member) {
+func (m *model) applyAcquire(w *partitionWindow, e *story.Event, actor *member) {
 	w.lockMs = cmp.Or(e.Lease.LockTimeoutMs, w.lockMs)
 	for _, r := range e.Lease.Ranges {
 		n := int64(0)
@@ -82,13 +82,13 @@ func (m *model) applyAcquire(w *window, e *story.Event, actor *member) {
 	}
 }
 
-func (m *model) applyLapse(w *window, e *story.Event, actor *member) {
+func (m *model) applyEndWithoutAck(w *partitionWindow, e *story.Event, actor *member) {
 	for _, r := range e.Lease.Ranges {
 		m.applyToOffsets(w, e, actor, story.Latest.Lapse, int64(r.First), int64(r.Last))
 	}
 }
 
-func (m *model) applyDeadLetter(w *window, e *story.Event, actor *member) {
+func (m *model) applyDeadLetter(w *partitionWindow, e *story.Event, actor *member) {
 	for i := range e.DeadLetters {
 		for _, r := range e.DeadLetters[i].Ranges {
 			m.applyToOffsets(w, e, actor, story.Latest.DeadLetter, int64(r.First), int64(r.Last))
@@ -97,7 +97,7 @@ func (m *model) applyDeadLetter(w *window, e *story.Event, actor *member) {
 }
 
 // applyAck applies an acknowledgement to a window.
-func (m *model) applyAck(w *window, e *story.Event, actor *member) {
+func (m *model) applyAck(w *partitionWindow, e *story.Event, actor *member) {
 	w.lockMs = cmp.Or(w.lockMs, int64(e.Ack.LockTimeoutMs)) // the delivery of a renewed record may be long ago
 	m.notes.addAckProblems(e, w)
 	for first, last := range e.AckedRanges() {
@@ -107,7 +107,7 @@ func (m *model) applyAck(w *window, e *story.Event, actor *member) {
 }
 
 // countAckResult counts acknowledged records.
-func (m *model) countAckResult(w *window, e *story.Event, actor *member, ackType string, records int64) {
+func (m *model) countAckResult(w *partitionWindow, e *story.Event, actor *member, ackType string, records int64) {
 	counter, known := map[string]int{
 		"accept":  counterAccept,
 		"release": counterRelease,

@@ -57,9 +57,10 @@ func (r *rates) advanceTo(t time.Time) {
 func newRates() *rates { return &rates{errors: map[string]int64{}} }
 
 // addRecords counts the records of an event.
-func (r *rates) addRecords(e *story.Event, counter int, records int64) {
-	r.countersAt(e.At())[counter] += records
-	if name := e.Verdict.ErrorName; counter == counterRefused && (len(r.errors) < maxErrors || r.errors[name] > 0) {
+func (r *rates) addRecords(e *story.Event, counterIndex int, records int64) {
+	r.countersAt(e.At())[counterIndex] += records
+	if name := e.Verdict.ErrorName; counterIndex == counterRefused &&
+		(len(r.errors) < maxErrors || r.errors[name] > 0) {
 		r.errors[name] += records
 	}
 }

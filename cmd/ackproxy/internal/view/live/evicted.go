@@ -31,7 +31,7 @@ func (o *evictedOffsets) uniformRangeEnd(first, last int64) (end int64, isEvicte
 }
 
 // clearIfGroupWasReset empties the window if an evicted record is delivered anew: the group starts again from there.
-func (w *window) clearIfGroupWasReset(e *story.Event, offset int64) {
+func (w *partitionWindow) clearIfGroupWasReset(e *story.Event, offset int64) {
 	if _, isEvicted := w.evicted.uniformRangeEnd(offset, offset); !isEvicted {
 		return
 	}

@@ -369,7 +369,7 @@ func findingNote(f *findings.Finding, target remedy.Target) Note {
 }
 
 // isWindowBlocked reports whether the latest findings say that a window is blocked.
-func (a *analysis) isWindowBlocked(w *window) bool {
+func (a *analysis) isWindowBlocked(w *partitionWindow) bool {
 	for i := range a.latest.Findings {
 		f := &a.latest.Findings[i]
 		isBlocking := f.Kind == findings.Blocked && f.Ongoing

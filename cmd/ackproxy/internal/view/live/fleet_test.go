@@ -60,7 +60,8 @@ func TestShortLivedGroupsAreForgotten(t *testing.T) {
 	addShortLived(f, 0, testenv.Rounds(2500, 2*idleEvictionThreshold+50), 1)
 	if m := f.model; m.windows.Len() != idleEvictionThreshold || m.members.Len() != idleEvictionThreshold ||
 		m.facts.Len() > 2*idleEvictionThreshold {
-		t.Errorf("after eviction: got %d windows, %d members and %d groups, want %d windows and members, and at most twice as many groups", m.windows.Len(), m.members.Len(), m.facts.Len(), idleEvictionThreshold)
+		t.Errorf("after eviction: got %d windows, %d members and %d groups, want %d windows and members, and at most twice as many groups",
+			m.windows.Len(), m.members.Len(), m.facts.Len(), idleEvictionThreshold)
 	}
 }
 

@@ -167,7 +167,8 @@ func TestUnprovenClaims(t *testing.T) {
 			t.Fatal(err)
 		}
 		if m.addEvent(e); m.windows.Len()+m.members.Len()+len(m.rates.errors)+len(m.notes) > 0 {
-			t.Errorf("unconfirmed event %d: got %d windows, %d members, errors %v and notes %v, want none", i, m.windows.Len(), m.members.Len(), m.rates.errors, m.notes)
+			t.Errorf("unconfirmed event %d: got %d windows, %d members, errors %v and notes %v, want none",
+				i, m.windows.Len(), m.members.Len(), m.rates.errors, m.notes)
 		}
 	}
 }
@@ -216,7 +217,8 @@ func TestWindowIsBounded(t *testing.T) {
 	w := m.windows.Values()[0]
 	if first, last := w.unsettledBounds(m.storyScope(w)); last-first > maxWindowRecords || m.size != len(w.ranges) ||
 		len(w.ranges) > maxWindowRecords/100+1 {
-		t.Errorf("window: got offsets %d to %d in %d ranges and model size %d, want it within maxWindowRecords and each range counted", first, last, len(w.ranges), m.size)
+		t.Errorf("window: got offsets %d to %d in %d ranges and model size %d, want it within maxWindowRecords and each range counted",
+			first, last, len(w.ranges), m.size)
 	}
 	if !slices.IsSortedFunc(w.ranges, func(a, b deliveryRange) int { return int(a.first - b.first) }) {
 		t.Error("the window's ranges are out of order, want ascending offsets")

@@ -106,8 +106,8 @@ type memberView struct {
 	Rates  map[string]float64 `json:"rates"`   // records a second
 }
 
-// isPresent reports whether a member still belongs on the page.
-func (m *model) isPresent(actor *member, now time.Time) bool {
+// shouldShowMember reports whether a member still belongs on the page.
+func (m *model) shouldShowMember(actor *member, now time.Time) bool {
 	lastEventAt := actor.lastEventAt.Std()
 	if m.endedStreams.Contains(actor.stream) || (m.proxyGone != nil && m.proxyGone(actor.stream, lastEventAt)) {
 		return false

@@ -144,7 +144,8 @@ func TestExplainWithoutEvents(t *testing.T) {
 			err := json.Unmarshal(body, &answer)
 			if err != nil || len(answer.Events) != events || answer.EventCount != len(lines) ||
 				events == 0 && len(body) > 16<<10 {
-				t.Errorf("explain %s%s: got %d bytes, %d of %d events and error %v, want %d of %d events, and at most 16 KiB without events", name, parameter, len(body), len(answer.Events), answer.EventCount, err, events, len(lines))
+				t.Errorf("explain %s%s: got %d bytes, %d of %d events and error %v, want %d of %d events, and at most 16 KiB without events",
+					name, parameter, len(body), len(answer.Events), answer.EventCount, err, events, len(lines))
 			}
 
 			if d := answer.Deliveries[0]; name == "renewals" &&

@@ -26,7 +26,7 @@ const (
 
 // model is the state of all share partitions. It is not safe for concurrent use.
 type model struct {
-	windows     *simplelru.LRU[windowKey, *window]
+	windows     *simplelru.LRU[windowKey, *partitionWindow]
 	members     *simplelru.LRU[memberKey, *member]
 	joined      int         // number of members so far
 	size        int         // events that all windows retain
@@ -80,14 +80,14 @@ type holding struct {
 	since           micros.Time // when it received its oldest record; 0 if that is not known
 	firstLockExpiry micros.Time // when the first lock expires; 0 if the member holds nothing
 	lockMs          int64       // duration of that lock, in milliseconds
-	lockWindow      *window
+	lockWindow      *partitionWindow
 	lockOffset      int64 // offset of a record with that lock
 }
 
 func newModel() *model {
 	m := &model{notes: noteSet{}, chaos: map[string]Note{}, rates: newRates(), analysis: newAnalysis("")}
 	m.groupRates, _ = simplelru.NewLRU[string, *rates](maxGroups, nil)
-	m.windows, _ = simplelru.NewLRU(maxWindows, func(_ windowKey, w *window) { m.size -= w.size })
+	m.windows, _ = simplelru.NewLRU(maxWindows, func(_ windowKey, w *partitionWindow) { m.size -= w.size })
 	m.facts, _ = simplelru.NewLRU[string, *groupFacts](maxWindows, nil)
 	m.members, _ = simplelru.NewLRU[memberKey, *member](maxMembers, nil)
 	m.endedStreams, _ = simplelru.NewLRU[string, struct{}](maxStreams, nil)
@@ -157,7 +157,7 @@ func (m *model) evictIdle() {
 }
 
 // applyToWindow applies an event to a window.
-func (m *model) applyToWindow(w *window, e *story.Event) {
+func (m *model) applyToWindow(w *partitionWindow, e *story.Event) {
 	before := w.size
 	actor := m.upsertMember(e)
 	w.lastEventAt = max(w.lastEventAt, micros.FromTime(e.At()))
@@ -173,7 +173,7 @@ func (m *model) applyToWindow(w *window, e *story.Event) {
 	case event.TypeDeadLetter:
 		m.applyDeadLetter(w, e, actor)
 	default:
-		m.applyLapse(w, e, actor)
+		m.applyEndWithoutAck(w, e, actor)
 	}
 
 	w.evictOldRecords(m.storyScope(w))
@@ -189,7 +189,7 @@ func isConfirmedByBroker(e *story.Event) bool {
 }
 
 // getOrAddWindow returns the window of an event, and creates it if necessary.
-func (m *model) getOrAddWindow(e *story.Event) *window {
+func (m *model) getOrAddWindow(e *story.Event) *partitionWindow {
 	t := &e.Target
 	key := windowKey{group: t.Group, topicID: t.TopicID, partition: t.Partition}
 	w, ok := m.windows.Peek(key)
@@ -198,7 +198,7 @@ func (m *model) getOrAddWindow(e *story.Event) *window {
 		return nil
 	}
 	if !ok {
-		w = &window{group: t.Group, topicID: t.TopicID, partition: t.Partition}
+		w = &partitionWindow{group: t.Group, topicID: t.TopicID, partition: t.Partition}
 		w.facts, w.streams = m.getOrAddGroupFacts(t)
 	}
 
@@ -259,13 +259,13 @@ func isDisplayableRange(first, last int64) bool {
 }
 
 // addToRates counts records of a window and a member.
-func (m *model) addToRates(w *window, e *story.Event, actor *member, counter int, records int64) {
-	actor.rates.addRecords(e.At(), counter, records)
+func (m *model) addToRates(w *partitionWindow, e *story.Event, actor *member, counterIndex int, records int64) {
+	actor.rates.addRecords(e.At(), counterIndex, records)
 	group, ok := m.groupRates.Get(w.group)
 	if !ok {
 		group = newRates()
 		m.groupRates.Add(w.group, group)
 	}
-	m.rates.addRecords(e, counter, records)
-	group.addRecords(e, counter, records)
+	m.rates.addRecords(e, counterIndex, records)
+	group.addRecords(e, counterIndex, records)
 }

@@ -71,7 +71,8 @@ func TestForgottenRecords(t *testing.T) {
 
 	p.Deliver(20, 0, 9, 1)
 	if m, v := viewOf(t, p.Written()...); v.InFlight != 10 || v.End != 9 || m.size != 1 {
-		t.Errorf("after a reset: got %d in flight up to offset %d and size %d, want 10, 9 and 1", v.InFlight, v.End, m.size)
+		t.Errorf("after a reset: got %d in flight up to offset %d and size %d, want 10, 9 and 1",
+			v.InFlight, v.End, m.size)
 	}
 }
 

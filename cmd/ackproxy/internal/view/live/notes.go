@@ -110,7 +110,7 @@ func (s noteSet) addOrMerge(n Note, at time.Time) {
 }
 
 // addAckProblems adds notes for anomalies and failed policies.
-func (s noteSet) addAckProblems(e *story.Event, w *window) {
+func (s noteSet) addAckProblems(e *story.Event, w *partitionWindow) {
 	for _, a := range e.Anomalies {
 		client := strings.Clone(*cmp.Or(e.Actor.Claimed.ClientID, new("")))
 		s.addOrMerge(Note{
@@ -137,7 +137,7 @@ func (s noteSet) addAckProblems(e *story.Event, w *window) {
 }
 
 // addMissingPayloads adds notes for dead letters without their payload.
-func (s noteSet) addMissingPayloads(e *story.Event, w *window) {
+func (s noteSet) addMissingPayloads(e *story.Event, w *partitionWindow) {
 	for i := range e.DeadLetters {
 		if l := &e.DeadLetters[i]; l.LacksPayload() && l.State != event.LetterSpooled { // a later event names it again
 			n := Note{

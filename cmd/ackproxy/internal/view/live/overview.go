@@ -42,7 +42,7 @@ func (m *model) cachedOverview(now time.Time) *overview {
 }
 
 // updateHoldings updates which members hold records of a window, and since when.
-func (m *model) updateHoldings(w *window) {
+func (m *model) updateHoldings(w *partitionWindow) {
 	w.firstLockExpiry = 0
 	w.oldestHeldSince = 0
 	scope := m.storyScope(w)
@@ -75,7 +75,7 @@ func isLockNearExpiry(ends micros.Time, lockMs int64, now time.Time) bool {
 
 // summarizeMembers summarises members and groups.
 func (m *model) summarizeMembers(members []*member, now time.Time) {
-	members = slices.DeleteFunc(members, func(actor *member) bool { return !m.isPresent(actor, now) })
+	members = slices.DeleteFunc(members, func(actor *member) bool { return !m.shouldShowMember(actor, now) })
 	m.overview.groups = m.groupViews(members, now)
 	for _, actor := range members {
 		if isLockNearExpiry(actor.firstLockExpiry, actor.lockMs, now) {

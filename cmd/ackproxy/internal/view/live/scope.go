@@ -38,7 +38,7 @@ func (m *model) getOrAddGroupFacts(t *event.Target) (*groupFacts, map[string]boo
 }
 
 // updateGroupFacts records what an event shows about the window's group.
-func (w *window) updateGroupFacts(e *story.Event) {
+func (w *partitionWindow) updateGroupFacts(e *story.Event) {
 	if len(w.streams) >= maxStreams { // those that still run come back with their next event
 		clear(w.streams)
 	}
@@ -51,7 +51,7 @@ func (w *window) updateGroupFacts(e *story.Event) {
 }
 
 // storyScope returns what package story needs to judge the records of a window.
-func (m *model) storyScope(w *window) *story.Scope {
+func (m *model) storyScope(w *partitionWindow) *story.Scope {
 	return &story.Scope{
 		Group:        w.group,
 		End:          m.lastEventAt,

@@ -28,7 +28,7 @@ type query struct {
 type viewer struct {
 	query
 	feed              *feed
-	shown             []*window
+	shown             []*partitionWindow
 	matchingWindows   int // number of windows that match the filter
 	totalWindows      int // number of windows when these were chosen
 	second            int64
@@ -120,7 +120,7 @@ func (r *deliveryRange) canMergeInView(last int64, other *deliveryRange, result 
 		r.Result(scope) == result
 }
 
-func (m *model) windowView(w *window, now time.Time) windowView {
+func (m *model) windowView(w *partitionWindow, now time.Time) windowView {
 	scope := m.storyScope(w)
 	start, end := w.unsettledBounds(scope)
 	sum := w.recent.sum(now)
@@ -180,7 +180,7 @@ func (v *viewer) nextUpdate(now time.Time, cfg *Config) ([]byte, error) {
 	}
 
 	// gaps and time change states, too
-	if w := v.findOpenWindow(m); w != nil && (w.version != v.sentWindowVersion || now.Unix() != v.second) {
+	if w := v.findExpandedWindow(m); w != nil && (w.version != v.sentWindowVersion || now.Unix() != v.second) {
 		v.sentWindowVersion = w.version
 		if err := v.addPartIfChanged(parts, "open", m.windowView(w, now)); err != nil {
 			return nil, err
@@ -299,7 +299,7 @@ func (v *viewer) timelineGroup(m *model) string {
 	if len(m.analysis.troubled) > 0 {
 		return m.analysis.troubled[0].Group
 	}
-	if w := v.findOpenWindow(m); w != nil {
+	if w := v.findExpandedWindow(m); w != nil {
 		return w.group
 	}
 	return ""
@@ -342,13 +342,13 @@ func (v *viewer) addPartIfChanged(parts map[string]any, name string, part any) e
 	return err
 }
 
-// findOpenWindow returns the open window.
-func (v *viewer) findOpenWindow(m *model) *window {
+// findExpandedWindow returns the open window.
+func (v *viewer) findExpandedWindow(m *model) *partitionWindow {
 	if v.open == "" {
 		return nil
 	}
 
-	byID := func(w *window) bool { return w.id == v.open }
+	byID := func(w *partitionWindow) bool { return w.id == v.open }
 	if i := slices.IndexFunc(v.shown, byID); i >= 0 {
 		return v.shown[i]
 	}
@@ -364,7 +364,7 @@ func (v *viewer) findOpenWindow(m *model) *window {
 // under the mouse.
 func (v *viewer) selectWindows(m *model, now time.Time) {
 	type scored struct {
-		w     *window
+		w     *partitionWindow
 		score float64
 	}
 
@@ -380,7 +380,7 @@ func (v *viewer) selectWindows(m *model, now time.Time) {
 		return cmp.Or(cmp.Compare(b.score, a.score), strings.Compare(a.w.id, b.w.id))
 	})
 
-	v.matchingWindows, v.totalWindows, v.shown = len(all), m.windows.Len(), []*window{}
+	v.matchingWindows, v.totalWindows, v.shown = len(all), m.windows.Len(), []*partitionWindow{}
 	from := min(v.page*v.size, len(all))
 	for _, s := range all[from:min(from+v.size, len(all))] {
 		v.shown = append(v.shown, s.w)
@@ -389,7 +389,7 @@ func (v *viewer) selectWindows(m *model, now time.Time) {
 
 // matchesSearch reports whether the text is in the name of the group or topic, or in the name of a member that holds
 // records of the window.
-func (w *window) matchesSearch(text string, scope *story.Scope) bool {
+func (w *partitionWindow) matchesSearch(text string, scope *story.Scope) bool {
 	if text == "" || strings.Contains(strings.ToLower(w.id), text) {
 		return true
 	}
@@ -400,7 +400,7 @@ func (w *window) matchesSearch(text string, scope *story.Scope) bool {
 }
 
 // sortScore returns the sort value of a window. High values come first.
-func (w *window) sortScore(sortKey string, now time.Time, blocked bool) float64 {
+func (w *partitionWindow) sortScore(sortKey string, now time.Time, blocked bool) float64 {
 	// part of the oldest lock that has passed
 	sum := w.recent.sum(now)
 	used := 0.0

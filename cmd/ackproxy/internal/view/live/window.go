@@ -29,8 +29,8 @@ type deliveryRange struct {
 
 func (r *deliveryRange) recordCount() int64 { return r.last - r.first + 1 }
 
-// window is a share partition: the records in flight, and a few before them.
-type window struct {
+// partitionWindow is a share partition: the records in flight, and a few before them.
+type partitionWindow struct {
 	lastEventAt micros.Time // time of its latest event
 
 	id           string
@@ -54,7 +54,7 @@ type window struct {
 
 // updateRanges calls change for each range between two offsets. change returns the new delivery. Unknown offsets come
 // with the zero delivery. If change returns that again, they stay unknown.
-func (w *window) updateRanges(first, last int64, change func(deliveryRange) delivery) {
+func (w *partitionWindow) updateRanges(first, last int64, change func(deliveryRange) delivery) {
 	i, _ := slices.BinarySearchFunc(w.ranges, first, func(r deliveryRange, at int64) int {
 		if r.last < at {
 			return -1
@@ -121,7 +121,7 @@ func countRetainedEvents(runs []deliveryRange) (n int) {
 }
 
 // appendToScratch appends a range, and joins it with the previous one if possible.
-func (w *window) appendToScratch(r deliveryRange) {
+func (w *partitionWindow) appendToScratch(r deliveryRange) {
 	if r.Size() == 0 {
 		return
 	}
@@ -133,7 +133,7 @@ func (w *window) appendToScratch(r deliveryRange) {
 }
 
 // unsettledBounds returns the first open record and the last delivered one. If no record is open, first is last + 1.
-func (w *window) unsettledBounds(scope *story.Scope) (first, last int64) {
+func (w *partitionWindow) unsettledBounds(scope *story.Scope) (first, last int64) {
 	if len(w.ranges) == 0 {
 		return 0, -1
 	}
@@ -147,7 +147,7 @@ func (w *window) unsettledBounds(scope *story.Scope) (first, last int64) {
 }
 
 // evictOldRecords drops records far before the first open one.
-func (w *window) evictOldRecords(scope *story.Scope) {
+func (w *partitionWindow) evictOldRecords(scope *story.Scope) {
 	first, last := w.unsettledBounds(scope)
 	from := max(first-settledTrailRecords, last-maxWindowRecords)
 	for len(w.ranges) > 0 && w.ranges[0].first < from {

@@ -113,7 +113,7 @@ func (w *eventWriter) writeEvent(e *story.Event) {
 	case "share.ack":
 		w.describeAck(e, &row)
 	case "share.lease_lapsed", "share.presumed_archived":
-		w.describeLapse(e, &row)
+		w.describeEndWithoutAck(e, &row)
 	case event.TypeDeadLetter:
 		row.action = "kept"
 		row.style = term.Yellow
@@ -312,7 +312,7 @@ func (w *eventWriter) describeBrokerResult(e *story.Event, row *eventRow) {
 	}
 }
 
-func (w *eventWriter) describeLapse(e *story.Event, row *eventRow) {
+func (w *eventWriter) describeEndWithoutAck(e *story.Event, row *eventRow) {
 	row.action = "lapsed"
 	row.style = term.Red
 	if e.Type == "share.presumed_archived" {

@@ -77,7 +77,7 @@ func (w *storyWriter) writeStep(d *story.Delivery, s *story.Step) {
 	case event.TypeDeadLetter:
 		w.writeDeadLetter(s.At, s.DeadLetter)
 	default:
-		w.writeLapse(d, s)
+		w.writeEndWithoutAck(d, s)
 	}
 }
 
@@ -172,8 +172,8 @@ func ackRequestClause(e *story.Event) string {
 	return ""
 }
 
-// writeLapse writes how a lease ended without an acknowledgement.
-func (w *storyWriter) writeLapse(d *story.Delivery, s *story.Step) {
+// writeEndWithoutAck writes how a lease ended without an acknowledgement.
+func (w *storyWriter) writeEndWithoutAck(d *story.Delivery, s *story.Step) {
 	e := s.Event
 	reason, ok := lapseReasonTexts[e.Lease.Reason]
 	if !ok {

@@ -59,16 +59,16 @@ func (w *storyWriter) writeRow(at time.Time, style term.Style, lead, rest string
 }
 
 // writeWrapped writes text from column from on, and breaks lines that do not fit the terminal.
-func (w *storyWriter) writeWrapped(from int, style term.Style, lead, rest string) {
-	at := from + utf8.RuneCountInString(lead)
+func (w *storyWriter) writeWrapped(startColumn int, style term.Style, lead, rest string) {
+	at := startColumn + utf8.RuneCountInString(lead)
 	w.text.WriteString(w.look.Paint(style, lead))
 	for i, word := range strings.Fields(rest) {
 		n := utf8.RuneCountInString(word)
 		switch {
-		case at == from || (i == 0 && rest[0] != ' '):
+		case at == startColumn || (i == 0 && rest[0] != ' '):
 		case w.columns > 0 && at+1+n > w.columns:
-			w.text.WriteString("\n" + strings.Repeat(" ", from))
-			at = from
+			w.text.WriteString("\n" + strings.Repeat(" ", startColumn))
+			at = startColumn
 		default:
 			w.text.WriteByte(' ')
 			at++

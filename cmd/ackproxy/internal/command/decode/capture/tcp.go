@@ -24,11 +24,11 @@ func (f flow) reverse() flow { return flow{from: f.to, to: f.from} }
 type conn struct {
 	Conn
 	client netip.AddrPort // zero until it is known
-	sides  []*side        // in order of appearance
+	sides  []*tcpSender   // in order of appearance
 }
 
-// side is one sender of a connection.
-type side struct {
+// tcpSender is one sender of a connection.
+type tcpSender struct {
 	from          netip.AddrPort
 	started       bool
 	nextSeq       uint32 // next expected sequence number
@@ -106,7 +106,7 @@ func (a *assembler) skipAckedGaps(c *conn, g segment) error {
 	return nil
 }
 
-func (s *side) hasOverdueGapAckedBy(g segment) bool {
+func (s *tcpSender) hasOverdueGapAckedBy(g segment) bool {
 	return len(s.buffered) > 0 && int32(g.acked-s.buffered[0].seq) > 0 && g.at.Sub(s.buffered[0].at) >= reorderTimeout
 }
 
@@ -117,13 +117,13 @@ func (c *conn) isPortReuse(g segment) bool {
 }
 
 // findOrAddSide returns the sender at from.
-func (c *conn) findOrAddSide(from netip.AddrPort) *side {
+func (c *conn) findOrAddSide(from netip.AddrPort) *tcpSender {
 	for _, s := range c.sides {
 		if s.from == from {
 			return s
 		}
 	}
-	s := &side{from: from}
+	s := &tcpSender{from: from}
 	c.sides = append(c.sides, s)
 	return s
 }
@@ -143,7 +143,7 @@ func (c *conn) setClientIfUnknown(f flow, fromClient bool) {
 }
 
 // bufferSegment stores a segment, ordered by sequence number. Segments without new data are dropped.
-func (s *side) bufferSegment(g segment) {
+func (s *tcpSender) bufferSegment(g segment) {
 	if int32(g.seq+uint32(len(g.data))-s.nextSeq) <= 0 {
 		return
 	}
@@ -154,7 +154,7 @@ func (s *side) bufferSegment(g segment) {
 }
 
 // emitInOrderData emits the data that is in order.
-func (a *assembler) emitInOrderData(c *conn, s *side) error {
+func (a *assembler) emitInOrderData(c *conn, s *tcpSender) error {
 	for len(s.buffered) > 0 {
 		g := s.buffered[0]
 		ahead := int32(g.seq - s.nextSeq)
@@ -179,14 +179,14 @@ func (a *assembler) emitInOrderData(c *conn, s *side) error {
 	return nil
 }
 
-func (s *side) dropFirstSegment() {
+func (s *tcpSender) dropFirstSegment() {
 	s.bufferedBytes -= len(s.buffered[0].data)
 	s.last = s.buffered[0].at
 	s.buffered = s.buffered[1:]
 }
 
 // skipGap skips the bytes before the first buffered segment, and continues with that segment.
-func (a *assembler) skipGap(c *conn, s *side) error {
+func (a *assembler) skipGap(c *conn, s *tcpSender) error {
 	g := s.buffered[0]
 	s.dropFirstSegment()
 	missing := int(g.seq - s.nextSeq)
