@@ -23,7 +23,7 @@ const (
 	minEvidence = 7
 )
 
-// intervalSamples is an interval on one topic in which both the suspect and its peers have worked.
+// intervalSamples is a stratum: an interval on one topic in which both the suspect and its peers have worked.
 type intervalSamples struct {
 	start, end     micros.Time
 	subject, peers ledger.Sample

@@ -66,7 +66,7 @@ func (l *Ledger) addDeliveryEnd(
 	})
 }
 
-// rangeOutcome says that something is true of a range of records, because of one delivery.
+// rangeOutcome is the classification of a range of records, such as lost or repeated, because of one delivery.
 type rangeOutcome struct {
 	deliveryEnd
 	kind         Outcome

@@ -13,8 +13,8 @@ import (
 // Holder is a member of a group, as one process of a proxy saw it.
 type Holder struct{ Stream, Member string }
 
-// offsetEvent is what one event says about one offset. A repeated event gives an equal fact. Times are by the clock of
-// the holder's proxy. Numbers are 0 if the event does not have them.
+// offsetEvent is a fact: what one event says about one offset. A repeated event gives an equal fact. Times are by the
+// clock of the holder's proxy. Numbers are 0 if the event does not have them.
 type offsetEvent struct {
 	holder         unique.Handle[Holder]
 	seq            uint64
