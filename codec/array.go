@@ -69,7 +69,7 @@ func readOrWriteElements(w *walker, elementPtr any, count int) {
 	}
 }
 
-func (w *walker) countDownElements(remaining *int) bool {
+func (w *walker) countDownElements(remaining *int) (hasNext bool) {
 	*remaining--
 	return *remaining >= 0 && !w.stopped
 }

@@ -6,7 +6,7 @@ import "encoding/binary"
 // its size. It returns 0 for everything else, which a walker must read.
 //
 // Leases, metrics and the audit each iterate over the acknowledgements of a request, and a walker is slow for that.
-func tryReadUntaggedElement(element any, b []byte, l optionalFields) int {
+func tryReadUntaggedElement(element any, b []byte, l optionalFields) (bytesRead int) {
 	end := 0
 	ok := false
 	switch e := element.(type) {

@@ -84,7 +84,7 @@ func (d *diagnostics) withFramePosition(f Field) Field {
 
 // enterStruct and leaveNested must surround the fields of a struct that is not an element of an array. enterStruct
 // returns false if the walk has stopped.
-func (w *walker) enterStruct(name string) bool {
+func (w *walker) enterStruct(name string) (canContinue bool) {
 	if w.diag != nil && !w.stopped {
 		w.openField(Field{Name: name, At: w.pos, Type: Struct})
 		w.diag.path = append(w.diag.path, pathSegment{name: name, index: -1})

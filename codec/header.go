@@ -28,7 +28,10 @@ func DecodeRequestHeader(frame []byte, txnKey int16) (h RequestHeader, body int,
 	return h, 4 + w.pos, h.opaqueIfUnknownKey(Exact), nil
 }
 
-func (h RequestHeader) decodeWithDiagnostics(payload []byte, tracer Tracer) (RequestHeader, int, Outcome, *Problem) {
+func (h RequestHeader) decodeWithDiagnostics(
+	payload []byte,
+	tracer Tracer,
+) (header RequestHeader, bodyOffset int, decodeOutcome Outcome, firstProblem *Problem) {
 	h = RequestHeader{Version: h.Version}
 	w := walkHeaderWithDiagnostics(payload, tracer, h.walkFields)
 	return h, 4 + w.pos, h.opaqueIfUnknownKey(w.diag.outcome), w.diag.problem
@@ -94,7 +97,10 @@ type ResponseHeader struct {
 }
 
 // decodeWithDiagnostics reads a header of version h.Version. It also returns the offset of the body.
-func (h ResponseHeader) decodeWithDiagnostics(payload []byte, tracer Tracer) (ResponseHeader, int, Outcome, *Problem) {
+func (h ResponseHeader) decodeWithDiagnostics(
+	payload []byte,
+	tracer Tracer,
+) (header ResponseHeader, bodyOffset int, decodeOutcome Outcome, firstProblem *Problem) {
 	h = ResponseHeader{Version: h.Version}
 	w := walkHeaderWithDiagnostics(payload, tracer, h.walkFields)
 	return h, 4 + w.pos, w.diag.outcome, w.diag.problem

@@ -132,7 +132,12 @@ func (i *Inspection) inspectBody(body []byte, q Query, tracer Tracer) {
 // bodyReader reads the body of one message with a diagnostic walk.
 type bodyReader func(body []byte, at int, version int16, tr Tracer) (Outcome, *Problem, int)
 
-func readBodyAs[M message](body []byte, bodyOffset int, version int16, tracer Tracer) (Outcome, *Problem, int) {
+func readBodyAs[M message](
+	body []byte,
+	bodyOffset int,
+	version int16,
+	tracer Tracer,
+) (decodeOutcome Outcome, firstProblem *Problem, bytesRead int) {
 	return decodeWithDiagnostics(new(M), body, bodyOffset, version, tracer)
 }
 

@@ -57,7 +57,7 @@ func decodeWithDiagnostics[M message](
 	bodyOffset int,
 	version int16,
 	tracer Tracer,
-) (Outcome, *Problem, int) {
+) (decodeOutcome Outcome, firstProblem *Problem, bytesRead int) {
 	*m = *new(M)
 	w := walker{in: body, version: version, diag: &diagnostics{frameOffset: bodyOffset, tracer: tracer}}
 	w.openField(Field{Name: "fields", Type: Struct})

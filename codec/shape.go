@@ -98,7 +98,7 @@ func (r *stepRecorder) Close(int) {}
 
 // trySkipElements skips n elements from offset pos of b, and returns where they end. It knows only the most common
 // encodings. For anything else it returns false, and a walk is needed.
-func (s *elementShape) trySkipElements(b []byte, pos, n int, l optionalFields) (int, bool) {
+func (s *elementShape) trySkipElements(b []byte, pos, n int, l optionalFields) (endPos int, wereSkipped bool) {
 	steps := s[l%layoutCount].steps
 	for ; n > 0; n-- {
 		for i := range steps {

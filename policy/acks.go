@@ -82,7 +82,7 @@ func (o *Outcome) Applied() iter.Seq[Ack] {
 }
 
 // yieldDeliveredAcks yields a copy of ack for each delivered offset in acked. It returns false if yield does.
-func yieldDeliveredAcks(ack Ack, acked Range, deliveries []Acquisition, yield func(Ack) bool) bool {
+func yieldDeliveredAcks(ack Ack, acked Range, deliveries []Acquisition, yield func(Ack) bool) (shouldContinue bool) {
 	ack.Type = acked.Type
 	from := sort.Search(len(deliveries), func(i int) bool { return deliveries[i].Last >= acked.First })
 	for _, delivery := range deliveries[from:] {

@@ -196,7 +196,7 @@ func appendBatchesAsPieces(
 	start int,
 	batches codec.Array[codec.AckBatch],
 	maxAckType int8,
-) ([]Piece, bool) {
+) (extended []Piece, brokerMayAccept bool) {
 	previous := int64(-1)
 	for b := range batches.All() {
 		if b.FirstOffset < previous || !hasValidTypeCount(b) {

@@ -31,7 +31,7 @@ func (c *conn) rememberClientID(id []byte) {
 // parseAndRememberClientID remembers the client id of a request with any key. prefix is the part of the frame that has
 // arrived. The client id is an old-style nullable string in every version. It returns false if prefix ends before the
 // client id does.
-func (r *requestHandler) parseAndRememberClientID(prefix []byte, frameSize int) bool {
+func (r *requestHandler) parseAndRememberClientID(prefix []byte, frameSize int) (hadEnoughBytes bool) {
 	const start = 14
 	if len(prefix) < start {
 		return frameSize < start

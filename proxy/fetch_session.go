@@ -79,7 +79,7 @@ func (s *fetchSession) exemptNextFetches(epoch int32) {
 
 // admitErrorInjection reports whether a fetch may get an injected error, and uses up one exemption. Call it once for
 // each fetch that requests records.
-func (s *fetchSession) admitErrorInjection() bool {
+func (s *fetchSession) admitErrorInjection() (mayInject bool) {
 	if s.exemptFetches > 0 {
 		s.exemptFetches--
 		return false

@@ -80,7 +80,7 @@ func (q *inFlightQueue) init(limit int, budget func() *relay.Budget) *inFlightQu
 
 // push adds x to the queue. If the queue is full, it waits if wait is true, and returns false otherwise, so that the
 // caller can flush before it waits. It returns an error if the memory limits leave no room for what x retains.
-func (q *inFlightQueue) push(x exchange, wait bool) (bool, error) {
+func (q *inFlightQueue) push(x exchange, wait bool) (wasAdded bool, err error) {
 	q.mu.Lock()
 	if x.retainedBytes != q.reservedBytes {
 		if err := q.reserveLocked(x.retainedBytes); err != nil {
@@ -118,7 +118,7 @@ func (q *inFlightQueue) push(x exchange, wait bool) (bool, error) {
 // beginInternalWrite adds x, a request that the response loop wants to write itself. That is possible only if the
 // broker has begun to respond to every request: then the request loop has written them all, and will push before it
 // writes again. If the result is true, the caller must write the request and call endInternalWrite.
-func (q *inFlightQueue) beginInternalWrite(x exchange) bool {
+func (q *inFlightQueue) beginInternalWrite(x exchange) (mayWrite bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 
@@ -146,7 +146,7 @@ func (q *inFlightQueue) endInternalWrite() {
 
 // disableInternalRequests makes beginInternalWrite fail from now on, and reports whether no write is under way. If wait
 // is true, it waits for that. The request loop calls it before it writes anything without a push.
-func (q *inFlightQueue) disableInternalRequests(wait bool) bool {
+func (q *inFlightQueue) disableInternalRequests(wait bool) (noWriteUnderWay bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.internalDisabled = true
@@ -249,13 +249,13 @@ func (q *inFlightQueue) hasOnlyUnobservedFetches() bool {
 }
 
 // closeIfIdle closes the queue if no response is outstanding. It reports whether the queue is closed now.
-func (q *inFlightQueue) closeIfIdle() bool {
+func (q *inFlightQueue) closeIfIdle() (isClosed bool) {
 	return q.closeUnlessAnyExchange(func(*exchange) bool { return true })
 }
 
 // closeUnlessAnyExchange closes the queue unless it has an exchange that matters. It reports whether the queue is
 // closed now.
-func (q *inFlightQueue) closeUnlessAnyExchange(matters func(*exchange) bool) bool {
+func (q *inFlightQueue) closeUnlessAnyExchange(matters func(*exchange) bool) (isClosed bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for i := q.done; i != q.next; i++ {
@@ -377,7 +377,7 @@ func (q *inFlightQueue) removeOldest(n int) {
 
 // callWhenEmpty registers f to be called when the last exchange has left. removeOldest calls it. It returns false if
 // the queue is already empty or closed.
-func (q *inFlightQueue) callWhenEmpty(f func()) bool {
+func (q *inFlightQueue) callWhenEmpty(f func()) (wasRegistered bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.closed || q.done == q.next {

@@ -22,7 +22,7 @@ const (
 
 // parseRequestSource sets x.source for a heartbeat, or for a FindCoordinator for groups. prefix is the part of the
 // frame that has arrived. It returns false if it needs more bytes.
-func (r *requestHandler) parseRequestSource(x *exchange, prefix []byte, frameSize int) bool {
+func (r *requestHandler) parseRequestSource(x *exchange, prefix []byte, frameSize int) (hadEnoughBytes bool) {
 	if (x.key != codec.KeyShareGroupHeartbeat && x.key != codec.KeyFindCoordinator) || r.conn.srv.requestCounts == nil {
 		return true
 	}

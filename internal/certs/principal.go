@@ -207,7 +207,7 @@ func (r Rules) Principal(cert *x509.Certificate) (string, error) {
 
 // mapToPrincipalName applies the rule as Kafka does: the pattern must match the whole text, and then each match is
 // replaced.
-func (r *rule) mapToPrincipalName(text string) (string, bool) {
+func (r *rule) mapToPrincipalName(text string) (principal string, ruleMatched bool) {
 	if r.find == nil {
 		return text, true
 	}

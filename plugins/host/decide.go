@@ -196,7 +196,7 @@ func (d *decisionStream) parseVerdict(m *policyv1.DecideResponse) (v policy.Verd
 	return v, errors.New("the plugin answered neither a verdict nor an error")
 }
 
-func (d *decisionStream) addPending(pending *pendingDecision) uint64 {
+func (d *decisionStream) addPending(pending *pendingDecision) (requestID uint64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.lastID++
@@ -209,7 +209,7 @@ func (d *decisionStream) addPending(pending *pendingDecision) uint64 {
 }
 
 // removePending removes a request, and reports whether the plugin has it and has not answered.
-func (d *decisionStream) removePending(id uint64) bool {
+func (d *decisionStream) removePending(id uint64) (wasUnanswered bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	pending := d.pending[id]

@@ -135,7 +135,7 @@ var levels = map[string]zerolog.Level{
 }
 
 // parseLogLine parses a line of hclog's JSON format. Other lines are plain text.
-func parseLogLine(line []byte) (zerolog.Level, string) {
+func parseLogLine(line []byte) (logLevel zerolog.Level, messageText string) {
 	var entry map[string]any
 	if json.Unmarshal(line, &entry) != nil {
 		return zerolog.InfoLevel, replaceControlChars(string(line))

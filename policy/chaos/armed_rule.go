@@ -13,7 +13,7 @@ import (
 
 // matchRequestOrRecordMiss reports whether a rule applies to a request. It records the reason of a miss, and ignores
 // the records that the request acknowledges.
-func (rule *armedRule) matchRequestOrRecordMiss(r *policy.Request) bool {
+func (rule *armedRule) matchRequestOrRecordMiss(r *policy.Request) (ruleApplies bool) {
 	m := &rule.Match
 	if api, ok := apiByCarrier[r.Carrier]; !ok || !slices.Contains(m.apisOrDefault(), api) ||
 		rule.recordMissIf(missOtherClient, !m.toSelector().MatchesMember(r)) {
@@ -66,7 +66,7 @@ type armedRule struct {
 
 // decideInjection counts a match, and decides whether it gets a fault. The random choice depends on matchKey, so that
 // it is the same in each run, whatever else happens.
-func (rule *armedRule) decideInjection(matchKey string, sinceArmed time.Duration, limits *Limits) bool {
+func (rule *armedRule) decideInjection(matchKey string, sinceArmed time.Duration, limits *Limits) (shouldInject bool) {
 	w := &rule.When
 	rule.nearestMiss = missNotDue
 	if w.Between != nil && (sinceArmed < w.Between.from || sinceArmed >= w.Between.to) {

@@ -31,7 +31,7 @@ var missTexts = [...]string{
 }
 
 // recordMissIf returns applies, and remembers the reason if it is true.
-func (rule *armedRule) recordMissIf(reason missReason, applies bool) bool {
+func (rule *armedRule) recordMissIf(reason missReason, applies bool) (isMiss bool) {
 	if applies {
 		rule.nearestMiss = max(rule.nearestMiss, reason)
 	}

@@ -92,7 +92,7 @@ func (p *recentPartition) entryCount() int {
 	return len(p.letters) + len(p.accepts) + len(p.lateAccepts)
 }
 
-func (p *recentPartition) searchOffset(offset int64) (int, bool) {
+func (p *recentPartition) searchOffset(offset int64) (index int, found bool) {
 	return slices.BinarySearchFunc(p.letters, offset, func(l recentLetter, offset int64) int {
 		return cmp.Compare(l.offset, offset)
 	})

@@ -256,7 +256,7 @@ func (w *writeJob) waitForMemory(ctx context.Context, it *deadLetterItem, size i
 
 // buildRecord creates a dead letter, and finds its destination. The data is not copied. It returns false if there is no
 // dead letter to write.
-func (w *writeJob) buildRecord(ctx context.Context, it *deadLetterItem, src *recordSource) bool {
+func (w *writeJob) buildRecord(ctx context.Context, it *deadLetterItem, src *recordSource) (hasDeadLetter bool) {
 	deadLetter := src.newLetter(it)
 	if deadLetter.Topic == "" {
 		w.policy.sourceUrgency.RetryNowDuring(ctx)
@@ -288,7 +288,7 @@ func (w *writeJob) willBeRedelivered(it *deadLetterItem) bool {
 }
 
 // setItemRecordOrReason gives an item its dead letter, or the reason why it gets none.
-func (c *Config) setItemRecordOrReason(it *deadLetterItem, deadLetter *letter.Letter, isRecord bool) bool {
+func (c *Config) setItemRecordOrReason(it *deadLetterItem, deadLetter *letter.Letter, isRecord bool) (hasRecord bool) {
 	switch {
 	case !isRecord:
 		it.state = stateSkipped

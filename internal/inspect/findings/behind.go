@@ -251,7 +251,7 @@ func measureBacklogRates(v *ledger.View, b *backlog, work *ledger.Work, row *Top
 }
 
 // arrivalRateAt returns the records a second that arrived between an age and the one before it.
-func (b *backlog) arrivalRateAt(ageIndex int) float64 {
+func (b *backlog) arrivalRateAt(ageIndex int) (recordsPerSecond float64) {
 	records := b.arrivedWithin[ageIndex]
 	length := sharelag.Ages[ageIndex]
 	if ageIndex > 0 {

@@ -89,7 +89,7 @@ func (e *episode) hasRecoveredInLatest(strata []intervalSamples) bool {
 
 // sampleDifferenceEvidence returns the logarithm of the likelihood ratio for "the samples differ". Each batch is one
 // trial.
-func sampleDifferenceEvidence(fault ledger.Fault, a, b *ledger.Sample) float64 {
+func sampleDifferenceEvidence(fault ledger.Fault, a, b *ledger.Sample) (logRatio float64) {
 	switch {
 	case a.AllBatches == 0 || b.AllBatches == 0:
 		return 0
@@ -100,7 +100,7 @@ func sampleDifferenceEvidence(fault ledger.Fault, a, b *ledger.Sample) float64 {
 }
 
 // rateDifferenceEvidence is evidence for two rates, each of so many independent trials.
-func rateDifferenceEvidence(p float64, pTrials int64, q float64, qTrials int64) float64 {
+func rateDifferenceEvidence(p float64, pTrials int64, q float64, qTrials int64) (logRatio float64) {
 	entropy := func(p float64) float64 {
 		if p <= 0 || p >= 1 {
 			return 0

@@ -34,7 +34,7 @@ func isFarSlower(subject, peers *ledger.Sample) bool {
 }
 
 // paceDifferenceEvidence returns the logarithm of the likelihood ratio for "the means differ", as in Welch's test.
-func paceDifferenceEvidence(subject, peers *ledger.Sample) float64 {
+func paceDifferenceEvidence(subject, peers *ledger.Sample) (logRatio float64) {
 	ofPeers := max(peers.Variance(), minSpread*minSpread)
 	ofOwn := max(subject.Variance(), ofPeers) // a few batches say little about their own spread
 	difference := subject.MeanLog() - peers.MeanLog()

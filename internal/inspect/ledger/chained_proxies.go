@@ -27,7 +27,7 @@ func (m *Member) routeToBroker(broker int32) *brokerRoute {
 }
 
 // detectDuplicateFromChainedProxy reports whether another proxy's log has the same event. It remembers the route.
-func (l *Ledger) detectDuplicateFromChainedProxy(e *story.Event, p *Partition, m *Member) bool {
+func (l *Ledger) detectDuplicateFromChainedProxy(e *story.Event, p *Partition, m *Member) (isDuplicate bool) {
 	if e.Target.BrokerID == nil || m.ID == Others {
 		return false
 	}

@@ -61,7 +61,7 @@ const (
 func (delivery *deliveryRange) hasAnyFlag(oneOf rangeFlags) bool { return delivery.flags&oneOf != 0 }
 
 // setFlagOnce sets a flag, and reports whether it was not set before.
-func (delivery *deliveryRange) setFlagOnce(flag rangeFlags) bool {
+func (delivery *deliveryRange) setFlagOnce(flag rangeFlags) (wasUnset bool) {
 	was := delivery.hasAnyFlag(flag)
 	delivery.flags |= flag
 	return !was

@@ -208,7 +208,7 @@ func countCells(all []*Series) (n int) {
 }
 
 // evictCellsBefore drops the cells that end before a time, and returns their number.
-func (s *Series) evictCellsBefore(from micros.Time, width micros.Duration) int {
+func (s *Series) evictCellsBefore(from micros.Time, width micros.Duration) (cellsEvicted int) {
 	before := len(s.Cells)
 	s.Cells = slices.DeleteFunc(s.Cells, func(c Cell) bool { return c.Start.Add(width) <= from })
 	return before - len(s.Cells)

@@ -220,7 +220,7 @@ func (l *Ledger) matchAckToBatch(b *Batch, p *Partition, ack unmatchedAck) (rest
 }
 
 // tryMatchAckToRange applies the acknowledgement if it belongs to the range, and reports whether it does.
-func (l *Ledger) tryMatchAckToRange(b *Batch, delivery *deliveryRange, ack unmatchedAck) bool {
+func (l *Ledger) tryMatchAckToRange(b *Batch, delivery *deliveryRange, ack unmatchedAck) (wasApplied bool) {
 	status := delivery.lease.Status()
 	at := max(ack.at, b.Acquired)
 

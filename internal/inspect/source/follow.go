@@ -129,7 +129,7 @@ func (f *followedFile) Read(p []byte) (int, error) {
 
 // reopenOrRewindIfRotated rewinds a truncated file, or opens a new, non-empty file that has taken its name. It reports
 // whether there is more to read.
-func (f *followedFile) reopenOrRewindIfRotated() bool {
+func (f *followedFile) reopenOrRewindIfRotated() (hasMoreToRead bool) {
 	named, err := os.Stat(f.path)
 	if err != nil {
 		return false // the file was moved, and there is no new one yet

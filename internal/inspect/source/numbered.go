@@ -81,7 +81,7 @@ func LooksLikeEvent(text []byte) bool {
 }
 
 // visitNumberedLines visits an event that spans lines once, with the number of its last line.
-func visitNumberedLines(plain io.Reader, visit func(line []byte, number int64)) (int64, error) {
+func visitNumberedLines(plain io.Reader, visit func(line []byte, number int64)) (lastLineNumber int64, err error) {
 	u, r := unwrapper{exact: true}, bufio.NewReaderSize(plain, blockSize)
 	var found, opening []byte // opening is the first line of an object that has not ended
 	for number := int64(1); ; {

@@ -218,7 +218,7 @@ func (s *Snapshot) openRotatedFiles(names []fileName, mayBeFromGlob bool, presen
 }
 
 // awaitFileRemoval reports whether a file is gone, or goes in a moment.
-func awaitFileRemoval(n fileName) bool {
+func awaitFileRemoval(n fileName) (isGone bool) {
 	for range snapshotAttempts {
 		exists := slices.ContainsFunc(append([]string{""}, compressedEndings...), func(ending string) bool {
 			_, err := os.Stat(n.stem + ending)

@@ -129,7 +129,7 @@ func (m missingLinesNote) encodeAsControlEvent(r *proxyRun) []byte {
 }
 
 // tryAddMissingLinesNote reports whether text is the note of an export, and records it if so.
-func (v *Verifier) tryAddMissingLinesNote(text []byte, at Position) bool {
+func (v *Verifier) tryAddMissingLinesNote(text []byte, at Position) (wasNote bool) {
 	var line struct{ Control missingLinesNoteJSON }
 	if !bytes.HasPrefix(text, []byte(absencePrefix)) || json.Unmarshal(text, &line) != nil {
 		return false

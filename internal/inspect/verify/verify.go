@@ -172,7 +172,7 @@ type line struct {
 func (l *line) toRef() lineRef { return lineRef{seq: l.Seq, at: l.at, writtenAt: l.writtenAt} }
 
 // parseTimes reads the two times of a line. It reports whether at least one of them can be read.
-func (l *line) parseTimes() bool {
+func (l *line) parseTimes() (anyReadable bool) {
 	event, hasEvent := l.Time()
 	id, hasID := auditline.IDTime(l.ID)
 	if !hasEvent {

@@ -44,7 +44,7 @@ func Stream(p []byte, codec int16, limit int) (r io.Reader, memory int, err erro
 	return panicSafeReader{r}, memory + decoderBytes, err
 }
 
-func newZstdStream(p []byte, limit int) (io.Reader, int, error) {
+func newZstdStream(p []byte, limit int) (stream io.Reader, memoryBytes int, err error) {
 	var h zstd.Header
 	if err := h.Decode(p); err != nil {
 		return nil, 0, err

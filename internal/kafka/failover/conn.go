@@ -73,7 +73,7 @@ func timedOutError(conn net.Conn) error {
 
 // tryExtendDeadlineForSlowBroker gives a slow broker more time, once per deadline. It reports whether the read should
 // continue.
-func (w *watchedConn) tryExtendDeadlineForSlowBroker() bool {
+func (w *watchedConn) tryExtendDeadlineForSlowBroker() (keepReading bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if !w.mayExtend || w.abandoned || !w.health.IsSlow() {

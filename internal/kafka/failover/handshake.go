@@ -114,7 +114,7 @@ func (h *Health) startHandshake(socket net.Conn, connector Connector) *handshake
 }
 
 // keepAbandonedHandshakeForReuse offers a handshake to later callers. It returns false if it cannot.
-func (h *Health) keepAbandonedHandshakeForReuse(hs *handshake) bool {
+func (h *Health) keepAbandonedHandshakeForReuse(hs *handshake) (wasKept bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 

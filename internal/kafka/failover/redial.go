@@ -123,7 +123,7 @@ func (c *balancedConn) recordBytesRead(n int) (hasResponse bool) {
 }
 
 // reconnectAndResend replaces the connection, and reports whether that has worked.
-func (c *balancedConn) reconnectAndResend() bool {
+func (c *balancedConn) reconnectAndResend() (succeeded bool) {
 	ctx, cancel := context.WithDeadline(c.openCtx, c.reconnectDeadline())
 	defer cancel()
 

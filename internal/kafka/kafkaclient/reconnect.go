@@ -67,7 +67,7 @@ func newReconnectLimiter(urgency *backoff.Urgency) *reconnectLimiter {
 }
 
 // persistentFailure returns the failure of an address, if it has lasted. During a shutdown none counts.
-func (r *reconnectLimiter) persistentFailure(address string) (failure, bool) {
+func (r *reconnectLimiter) persistentFailure(address string) (lasting failure, hasLasted bool) {
 	if r == nil || r.urgency.SkipsBackoff() {
 		return failure{}, false
 	}

@@ -250,7 +250,7 @@ func (s *Snapshot) queryLogsAndLag(
 
 // markIfStateUnavailable reports whether the brokers cannot read the state of a group, and then sets its Problem.
 // Asking for it would hold up the other groups.
-func (s *Snapshot) markIfStateUnavailable(group string) bool {
+func (s *Snapshot) markIfStateUnavailable(group string) (isUnavailable bool) {
 	g := s.Groups[group]
 	for _, m := range g.Members {
 		if slices.ContainsFunc(m.Subscribed, func(topic string) bool { return s.StateOutages(group, topic) != nil }) {

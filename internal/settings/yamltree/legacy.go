@@ -100,7 +100,7 @@ func (c *legacyConverter) convertNode(n ast.Node) *yaml.Node {
 }
 
 // rejoinMisparsedAddress recognises [kafka:9092] inside braces, which the parser reads as a mapping from kafka to 9092.
-func rejoinMisparsedAddress(m *ast.MappingNode) (string, bool) {
+func rejoinMisparsedAddress(m *ast.MappingNode) (address string, wasMisparsed bool) {
 	if m.IsFlowStyle || len(m.Values) != 1 {
 		return "", false
 	}

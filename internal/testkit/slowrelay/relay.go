@@ -221,7 +221,7 @@ func readFrame(conn net.Conn) ([]byte, error) {
 }
 
 // sleepUntil returns false if ctx has ended.
-func sleepUntil(ctx context.Context, t time.Time) bool {
+func sleepUntil(ctx context.Context, t time.Time) (sleptFully bool) {
 	if delay := time.Until(t); delay > 0 {
 		select {
 		case <-time.After(delay):

@@ -226,7 +226,7 @@ func (t *Tracker) runReportLoop(stop <-chan struct{}) {
 }
 
 // reportDueEvents reports what is due, and returns false if no limit is left.
-func (t *Tracker) reportDueEvents() bool {
+func (t *Tracker) reportDueEvents() (anyLimitLeft bool) {
 	for _, p := range t.activePeriods() {
 		// without the lock, because it takes others
 		isActive := p.Reason.concernsSingleFetch() || t.IsLimitActive(p.Limit, p.group)

@@ -54,7 +54,7 @@ func (r *Room) Take(ctx context.Context, n int64) (int64, error) {
 	}
 }
 
-func (r *Room) cancelWait(ctx context.Context, w *waiter) (int64, error) {
+func (r *Room) cancelWait(ctx context.Context, w *waiter) (bytesGranted int64, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	i := slices.Index(r.waiters, w)

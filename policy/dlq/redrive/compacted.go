@@ -156,7 +156,10 @@ func (k *keyVersions) raiseLatestOffset(key uint64, offset int64) (watched bool)
 
 // checkSupersededElseMarkChosen reports whether replaying the record would undo a later value or a tombstone. chosen
 // has the offsets of the records that the same transaction replays, and gains this one.
-func (k *keyVersions) checkSupersededElseMarkChosen(dead *deadLetter, chosenOffsetByKey map[uint64]int64) bool {
+func (k *keyVersions) checkSupersededElseMarkChosen(
+	dead *deadLetter,
+	chosenOffsetByKey map[uint64]int64,
+) (isSuperseded bool) {
 	id, written := k.sourceTopicIDAndTime(dead)
 	key := hashPartitionAndKey(id, dead.Partition, dead.record.Key)
 	isFromTarget := id == k.target.id

@@ -117,7 +117,7 @@ func (r *sourceReplayer) collectReferencesFromDLQ(ctx context.Context) error {
 }
 
 // countAndSelect counts a dead letter or a listed record, and reports whether the filter selects it for a replay.
-func (r *sourceReplayer) countAndSelect(dead *deadLetter) bool {
+func (r *sourceReplayer) countAndSelect(dead *deadLetter) (isSelected bool) {
 	if r.referenceFilter.willMatchWhenOlder(dead, r.now) {
 		r.result.Younger++
 		return false

@@ -177,7 +177,7 @@ func (r *sourceReplayer) readSourceIntoPending(ctx context.Context, reader *sour
 }
 
 // filterFetchedRecord applies the conditions that need the record itself, and counts a record that fails them.
-func (r *sourceReplayer) filterFetchedRecord(ref sourceRecordRef, dead *deadLetter) bool {
+func (r *sourceReplayer) filterFetchedRecord(ref sourceRecordRef, dead *deadLetter) (isSelected bool) {
 	switch {
 	case !r.payloadFilter.matchesDeadLetter(dead, r.now):
 		r.result.Filtered++

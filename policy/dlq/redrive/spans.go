@@ -140,7 +140,7 @@ func (p partitionSpans) skipRemovedOffsets(ctx context.Context, client *kafkarea
 }
 
 // advancePast marks a record as read. It reports whether the record is within its span and is not a control record.
-func (p partitionSpans) advancePast(r *kgo.Record) bool {
+func (p partitionSpans) advancePast(r *kgo.Record) (isDataInSpan bool) {
 	s := p[topicPartition{topic: r.Topic, partition: r.Partition}]
 	if s == nil { // the partition was created after the start
 		return false

@@ -142,7 +142,7 @@ func (s *scanner) hasValidFileHeader() bool {
 
 // readValidEntries reads entries until one cannot be read, and returns where they end. The error is a read error of the
 // disk.
-func (s *scanner) readValidEntries(offset int64, each func(e Entry, offset int64)) (int64, error) {
+func (s *scanner) readValidEntries(offset int64, each func(e Entry, offset int64)) (validEnd int64, err error) {
 	f := newFrameReader(s.r, s.marker, offset, s.size)
 	for {
 		offset := f.offset

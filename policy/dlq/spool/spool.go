@@ -364,7 +364,7 @@ func (s *Store) Close() error {
 }
 
 // setClosed waits for a queue that is being created, and refuses later ones. It reports whether the store was open.
-func (s *Store) setClosed() bool {
+func (s *Store) setClosed() (hadBeenOpen bool) {
 	s.layoutMu.Lock()
 	defer s.layoutMu.Unlock()
 	s.mu.Lock()

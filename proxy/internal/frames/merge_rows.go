@@ -36,7 +36,7 @@ var fetchRows = rowAccessors[codec.FetchResultTopic, codec.FetchResult]{
 // applyOverridesToTopics puts the proxy's results into the topics of a response, and reports whether anything changed.
 func applyOverridesToTopics[T codec.AckResultTopic | codec.FetchResultTopic, P codec.AckResult | codec.FetchResult](
 	m *Merge, in codec.Array[T], access rowAccessors[T, P],
-) (codec.Array[T], bool) {
+) (overridden codec.Array[T], anyChanged bool) {
 	missing, applies := findMissingRows(m, in, access)
 	if !applies && len(missing.order) == 0 {
 		return in, false

@@ -158,7 +158,11 @@ func (response *Response) Stream(size int, w Window) error {
 	return s.err
 }
 
-func (response *Response) advertiseOrMarkRemoved(id int32, host string, port int32) (string, int32, bool) {
+func (response *Response) advertiseOrMarkRemoved(
+	id int32,
+	host string,
+	port int32,
+) (advertisedHost string, advertisedPort int32, hasRoute bool) {
 	host, port, ok := response.Cluster.AdvertisedAddress(id, host, port)
 	if !ok {
 		response.RemovedBrokers = append(response.RemovedBrokers, id)

@@ -196,7 +196,7 @@ func (s *batchSplitter) writeForwardedPieces(b codec.AckBatch) error {
 }
 
 // flushPart finishes a part, if there is one. If all offsets have the same type, that type is written only once.
-func (s *batchSplitter) flushPart(part codec.AckBatch) bool {
+func (s *batchSplitter) flushPart(part codec.AckBatch) (hadPart bool) {
 	if len(s.types) == 0 {
 		return false
 	}

@@ -15,7 +15,7 @@ type endpoint struct {
 	tags     []byte // the tagged fields, unchanged
 }
 
-func (e *endpoint) addressFields() (int32, *string, *int32) { return e.id, &e.host, &e.port }
+func (e *endpoint) addressFields() (nodeID int32, hostField *string, portField *int32) { return e.id, &e.host, &e.port }
 
 // responseTail is the end of a Produce, Fetch or ShareFetch response: the node endpoints and the other top-level tagged
 // fields.
@@ -148,7 +148,7 @@ func appendFiller(dst []byte, tag, size int) []byte {
 
 // encodeToExactSize writes the tail in exactly size bytes. It adds a filler, or drops the endpoints if they do not fit.
 // It returns false if that fails, too.
-func (t *responseTail) encodeToExactSize(size int) ([]byte, bool) {
+func (t *responseTail) encodeToExactSize(size int) (encodedTail []byte, didFit bool) {
 	for {
 		p := t.appendTo(nil, 0)
 		gap := size - len(p)

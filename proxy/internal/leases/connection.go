@@ -93,7 +93,7 @@ func (m *Member) Leases(each func(group string, partition policy.PartitionID, he
 func (leases *partitionLeases) forEachLease(
 	now time.Time,
 	call func(group string, partition policy.PartitionID, held policy.Acquisition) bool,
-) bool {
+) (visitedAll bool) {
 	for i := range leases.spans {
 		if s := &leases.spans[i]; !s.isPastRetention(now) &&
 			!call(leases.member.group, leases.partition, s.toAcquisition()) {

@@ -63,7 +63,7 @@ func (t *Tracker) evictOldest(
 	o *leaseOwner,
 	list *[]evictionCandidate,
 	collect func([]evictionCandidate, *partitionLeases) []evictionCandidate,
-) bool {
+) (hadCandidate bool) {
 	if len(*list) == 0 {
 		t.forEachPartitionOfOwner(o, func(leases *partitionLeases) { *list = collect(*list, leases) })
 		slices.SortFunc(*list, func(a, b evictionCandidate) int { return cmp.Compare(a.lastUse, b.lastUse) })

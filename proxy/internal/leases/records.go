@@ -173,7 +173,7 @@ func cloneRecordData(r *policy.Record) {
 
 // reserveDecompressedBytes makes room for the decompressed data of a blob. It returns false if that is more than a
 // quarter of the limit, because too many other records would have to go.
-func (c *Connection) reserveDecompressedBytes(b *recordBlob, n int64) bool {
+func (c *Connection) reserveDecompressedBytes(b *recordBlob, n int64) (wasReserved bool) {
 	t := c.tracker
 	if n > t.maxBytes/4 {
 		return false

@@ -182,7 +182,7 @@ func (m *Member) RecordForwarded(d *policy.Decision) {
 
 // markAcceptedPartitions marks the partitions whose acknowledgements the broker accepted, and returns the mark. It also
 // notes which partitions the broker no longer leads.
-func (m *Member) markAcceptedPartitions(rows []policy.PartitionResult, receivedAt time.Time) uint64 {
+func (m *Member) markAcceptedPartitions(rows []policy.PartitionResult, receivedAt time.Time) (acceptedMark uint64) {
 	c := m.connection
 	c.lastMark++
 	mark := c.lastMark

@@ -109,7 +109,7 @@ func (a *aio) applyResult(s *batchedSend, result int64) {
 }
 
 // ensureContext sets the context up if necessary, and makes sure that its results can be read.
-func (a *aio) ensureContext() bool {
+func (a *aio) ensureContext() (isUsable bool) {
 	if a.context != 0 || a.refused {
 		return !a.refused
 	}

@@ -173,7 +173,7 @@ func (h *Half) scanFrames() (nextStep, error) {
 }
 
 // beginFrame decides what to do with the frame at r. It returns false if it needs more bytes first.
-func (h *Half) beginFrame() (bool, error) {
+func (h *Half) beginFrame() (hadEnoughBytes bool, err error) {
 	p := h.buf[h.r:h.w]
 	if len(p) < 4 {
 		return false, nil

@@ -54,7 +54,7 @@ func (h *Half) Run() error {
 }
 
 // readBlocking waits for input.
-func (h *Half) readBlocking(p []byte) (int, error) {
+func (h *Half) readBlocking(p []byte) (bytesRead int, err error) {
 	if h.srcTLS != nil {
 		return h.srcTLS.tls.Read(p)
 	}

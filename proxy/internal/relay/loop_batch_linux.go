@@ -68,7 +68,7 @@ func (h *Half) mayReadAhead() bool {
 
 // borrowReadAheadBuffer makes what was read ahead the half's buffer, and returns its size. That saves two copies of a
 // response's records. Requests are not worth it: they are small, and often wait for a policy.
-func (h *Half) borrowReadAheadBuffer() int {
+func (h *Half) borrowReadAheadBuffer() (bufferedBytes int) {
 	src := h.reg.src
 	n := len(src.ahead.bytes)
 	readsPlaintextResponses := h.side == Broker && h.srcTLS == nil
@@ -154,7 +154,7 @@ func (l *eventLoop) sendDeferredWrites() {
 }
 
 // trySends tries the first of the sends, or more, and returns how many.
-func (l *eventLoop) trySends(sends []batchedSend) int {
+func (l *eventLoop) trySends(sends []batchedSend) (sendsTried int) {
 	if len(sends) >= minSubmitted {
 		if l.aio == nil {
 			l.aio = new(aio)

@@ -110,7 +110,7 @@ func (l *eventLoop) run() {
 
 // awaitReadyHalves begins a turn with what is ready, and waits if there is nothing to do. It returns false once the
 // loop is closed.
-func (l *eventLoop) awaitReadyHalves() bool {
+func (l *eventLoop) awaitReadyHalves() (isStillOpen bool) {
 	clear(l.ready)
 	if time.Since(l.busySince) >= yieldEvery {
 		runtime.Gosched()
@@ -147,7 +147,7 @@ func (l *eventLoop) awaitReadyHalves() bool {
 
 // pollEvents takes the events that epoll has. It returns false if there is nothing to do, so that Go's poller waits for
 // more.
-func (l *eventLoop) pollEvents(fd uintptr) bool {
+func (l *eventLoop) pollEvents(fd uintptr) (hasWork bool) {
 	n, _, errno := syscall.RawSyscall6(syscall.SYS_EPOLL_PWAIT, fd, uintptr(unsafe.Pointer(&l.events[0])),
 		uintptr(len(l.events)), 0, 0, 0)
 	if errno != 0 {
@@ -189,7 +189,7 @@ func (l *eventLoop) queueForNextIteration(h *Half) {
 }
 
 // serveHalf lets a half read and forward. It returns false if the half has taken the goroutine.
-func (l *eventLoop) serveHalf(h *Half) bool {
+func (l *eventLoop) serveHalf(h *Half) (loopKeepsGoroutine bool) {
 	reg := &h.reg
 	reg.queued = false
 	reg.bytesRead = 0

@@ -128,7 +128,7 @@ func (s *socket) LocalAddr() net.Addr { return nil }
 func (s *socket) RemoteAddr() net.Addr { return nil }
 
 // readAhead reads into p for the next call of readNonBlocking, which must have room for all of it. It returns the size.
-func (s *socket) readAhead(p []byte) int {
+func (s *socket) readAhead(p []byte) (bytesRead int) {
 	n, err := s.recvFromKernel(p)
 	s.ahead = readResult{bytes: p[:n], err: err, valid: true}
 	return n
@@ -148,7 +148,7 @@ func (s *socket) readNonBlocking(p []byte) (n int, mayHaveMore bool, err error) 
 	return n, s.mayHaveMore, err
 }
 
-func (s *socket) recvFromKernel(p []byte) (int, error) {
+func (s *socket) recvFromKernel(p []byte) (bytesRead int, err error) {
 	for {
 		s.reader.socketCalls++
 		n, _, errno := syscall.RawSyscall6(unix.SYS_RECVFROM, uintptr(s.fd), uintptr(unsafe.Pointer(&p[0])),
@@ -185,7 +185,7 @@ func (s *socket) Read(p []byte) (int, error) {
 }
 
 // trySend writes as much as the socket takes without waiting. That may be nothing.
-func trySend(fd int, p []byte) (int, error) {
+func trySend(fd int, p []byte) (bytesSent int, err error) {
 	for {
 		n, _, errno := syscall.RawSyscall6(unix.SYS_SENDTO, uintptr(fd), uintptr(unsafe.Pointer(&p[0])),
 			uintptr(len(p)),

@@ -159,7 +159,7 @@ func (s *tlsSession) decryptAvailable(
 }
 
 // fillInputBuffer reads what the socket has, and reports whether there may be more.
-func (s *tlsSession) fillInputBuffer(poll func([]byte) (int, bool, error)) bool {
+func (s *tlsSession) fillInputBuffer(poll func([]byte) (int, bool, error)) (mayReadMore bool) {
 	b := bufferPool.Get().(*[BufferSize]byte)
 	n, mayHaveMore, err := poll(b[:])
 	if n > 0 {

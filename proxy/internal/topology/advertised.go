@@ -109,7 +109,11 @@ func (t *Topology) checkTableHidesBrokers(table *policy.Table, nodes []policy.No
 
 // learnAndMapAddress learns a broker's address from a response, and returns the address to advertise instead. It
 // returns false if the proxy has no route to the broker: the broker's own address must not be passed on.
-func (t *Topology) learnAndMapAddress(id int32, host string, port int32) (string, int32, bool) {
+func (t *Topology) learnAndMapAddress(
+	id int32,
+	host string,
+	port int32,
+) (advertisedHost string, advertisedPort int32, hasRoute bool) {
 	if t.learnBrokerAddress(id, host, port) {
 		if r := t.OpenRoute(id); r != nil {
 			return r.Advertised.Host, r.Advertised.Port, true
@@ -120,7 +124,7 @@ func (t *Topology) learnAndMapAddress(id int32, host string, port int32) (string
 
 // learnBrokerAddress records a broker's address from a response. It returns false if the proxy does not know where to
 // dial the broker.
-func (t *Topology) learnBrokerAddress(id int32, host string, port int32) bool {
+func (t *Topology) learnBrokerAddress(id int32, host string, port int32) (isDialable bool) {
 	if id < 0 {
 		return false
 	}

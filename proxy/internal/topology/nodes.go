@@ -51,13 +51,13 @@ type addressHistory struct {
 const addressSettleTime = time.Minute
 
 // dialAddr returns the address at which to dial a node, or false if it is unknown.
-func (n *nodeTable) dialAddr(id int32) (string, bool) {
+func (n *nodeTable) dialAddr(id int32) (address string, isKnown bool) {
 	n.mu.RLock()
 	defer n.mu.RUnlock()
 	return n.dialAddrLocked(id)
 }
 
-func (n *nodeTable) dialAddrLocked(id int32) (string, bool) {
+func (n *nodeTable) dialAddrLocked(id int32) (address string, isKnown bool) {
 	if a, ok := n.static[id]; ok {
 		return a, true
 	}
@@ -70,7 +70,7 @@ func (n *nodeTable) dialAddrLocked(id int32) (string, bool) {
 
 // refreshAddressIfUnchanged reports whether addr is already the learnt address of the node. If so, it records that the
 // address was named again.
-func (n *nodeTable) refreshAddressIfUnchanged(id int32, addr string) bool {
+func (n *nodeTable) refreshAddressIfUnchanged(id int32, addr string) (wasUnchanged bool) {
 	n.mu.RLock()
 	defer n.mu.RUnlock()
 	if n.learnt[id] != addr {
@@ -83,7 +83,7 @@ func (n *nodeTable) refreshAddressIfUnchanged(id int32, addr string) bool {
 }
 
 // learnAddress records that a response has named addr for a node. It returns false if nothing has changed.
-func (n *nodeTable) learnAddress(id int32, addr string) bool {
+func (n *nodeTable) learnAddress(id int32, addr string) (hasChanged bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 

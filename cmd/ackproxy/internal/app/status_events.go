@@ -45,7 +45,7 @@ func newStatusSchedule() *statusSchedule {
 }
 
 // claimWriteIfDue reports whether to write a status event now, and assumes that the caller does.
-func (s *statusSchedule) claimWriteIfDue(status *proxystatus.Status, log logProgress, now time.Time) bool {
+func (s *statusSchedule) claimWriteIfDue(status *proxystatus.Status, log logProgress, now time.Time) (isDue bool) {
 	grows := log.events != s.eventsAtLastPoll
 	s.eventsAtLastPoll = log.events
 	settled := s.lastPolled != nil && status.Equal(s.lastPolled)

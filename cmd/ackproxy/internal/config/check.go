@@ -11,7 +11,7 @@ import (
 )
 
 // firstOrigin returns the source of the first path that has one.
-func (l *loader) firstOrigin(paths ...string) (origin, string) {
+func (l *loader) firstOrigin(paths ...string) (source origin, path string) {
 	for _, p := range paths {
 		if o, ok := l.origins[p]; ok {
 			return o, p

@@ -226,7 +226,7 @@ func (l *loader) fitBudgetsToMemory(limit MemoryLimit) {
 }
 
 // recordIfLowered returns the new size of a budget, and adds it to Lowered if it is lower.
-func (m *Memory) recordIfLowered(b budget, bytes int64) int64 {
+func (m *Memory) recordIfLowered(b budget, bytes int64) (newSize int64) {
 	if bytes < b.bytes {
 		m.Lowered = append(m.Lowered, b.path+"="+settings.FormatSize(bytes))
 	}

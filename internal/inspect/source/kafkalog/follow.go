@@ -330,7 +330,7 @@ func (f *follower) flushAndReportStatus(ctx context.Context) {
 	}
 }
 
-func (f *follower) warnRateLimited(texts ...string) bool {
+func (f *follower) warnRateLimited(texts ...string) (didWarn bool) {
 	if time.Since(f.warnedAt) < minWarnInterval {
 		return false
 	}

@@ -231,7 +231,7 @@ func (j *Joiner) addBatchRanges(batches []ackBatch, superseded bool) {
 }
 
 // addPieceRanges adds the chosen pieces, and reports whether there were any.
-func (j *Joiner) addPieceRanges(pieces []policy.Piece, chosen func(*policy.Piece) bool) bool {
+func (j *Joiner) addPieceRanges(pieces []policy.Piece, chosen func(*policy.Piece) bool) (anyAdded bool) {
 	before := len(j.ranges)
 	for i := range pieces {
 		if piece := &pieces[i]; chosen(piece) {

@@ -190,7 +190,7 @@ func (s *segment) readFrameIndex() {
 }
 
 // readDecompressedAt is ReadAt for the text of a segment. buf must not reach beyond its end.
-func (b *Backlog) readDecompressedAt(s *segment, buf []byte, offset int64) (int, error) {
+func (b *Backlog) readDecompressedAt(s *segment, buf []byte, offset int64) (bytesRead int, err error) {
 	if !s.compressed {
 		return s.ReadAt(buf, offset)
 	}

@@ -180,7 +180,7 @@ func (d *Dir) Repair() error {
 }
 
 // probeWritable reports whether the disk still takes a write. Mapped memory does not tell that it has turned read-only.
-func (d *Dir) probeWritable() bool {
+func (d *Dir) probeWritable() (isWritable bool) {
 	f, err := os.OpenFile(d.Path("version"), os.O_WRONLY, 0)
 	if err != nil {
 		return false

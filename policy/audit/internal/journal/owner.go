@@ -58,7 +58,7 @@ func (d *Dir) writeOwnerFile(path string) {
 
 // lockBestMatchingDir takes the free directory that is most likely ours, and reports whether there was one. The caller
 // holds d.mu.
-func (d *Dir) lockBestMatchingDir(onlyUnfinished bool) bool {
+func (d *Dir) lockBestMatchingDir(onlyUnfinished bool) (foundFreeDir bool) {
 	// Looking at a directory locks it for a moment, so starts take turns. If that fails, they merely choose less well.
 	startupLock := flock.New(filepath.Dir(d.base), flock.SetFlag(os.O_RDONLY))
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)

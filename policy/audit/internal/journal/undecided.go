@@ -15,7 +15,7 @@ func (j *Journal) SaveUndecided(request *policy.Outcome, e *Entry) {
 }
 
 // eraseUndecidedRequestEntry reports whether the request had such a record. The caller holds j.mu.
-func (j *Journal) eraseUndecidedRequestEntry(request *policy.Outcome) bool {
+func (j *Journal) eraseUndecidedRequestEntry(request *policy.Outcome) (hadEntry bool) {
 	e := j.undecided[request]
 	if e == nil {
 		return false

@@ -187,7 +187,7 @@ func appendEscapedString[T ~string | ~[]byte](dst []byte, s T, maxBytes int) []b
 }
 
 // decodeRune returns the rune at s[i] and its width. If there is no valid rune, it returns utf8.RuneError.
-func decodeRune[T ~string | ~[]byte](s T, i int) (rune, int) {
+func decodeRune[T ~string | ~[]byte](s T, i int) (decoded rune, widthBytes int) {
 	var b [utf8.UTFMax]byte
 	n := copy(b[:], s[i:])
 	return utf8.DecodeRune(b[:n])

@@ -32,14 +32,14 @@ func (s *offsetSet) countInRange(first, last int64) (n int64) {
 }
 
 // addRange adds a range, and returns how many of its offsets are new.
-func (s *offsetSet) addRange(first, last int64) int64 {
+func (s *offsetSet) addRange(first, last int64) (offsetsAdded int64) {
 	added := last - first + 1 - s.countInRange(first, last)
 	s.Set.Set(first, min(last, ranges.Max), true)
 	return added
 }
 
 // removeRange removes a range, and returns how many of its offsets were in the set.
-func (s *offsetSet) removeRange(first, last int64) int64 {
+func (s *offsetSet) removeRange(first, last int64) (offsetsRemoved int64) {
 	removed := s.countInRange(first, last)
 	s.Set.Set(first, min(last, ranges.Max), false)
 	return removed
@@ -115,7 +115,7 @@ func (s *countedSets) addTxnMarker(offset int64) {
 }
 
 // acknowledgeTxnMarkers records that a range was acknowledged, and returns how many markers it has.
-func (c *countedOffsets) acknowledgeTxnMarkers(first, last int64) int64 {
+func (c *countedOffsets) acknowledgeTxnMarkers(first, last int64) (markerCount int64) {
 	markers := int64(len(offsetsInRange(c.markers, first, last)))
 	c.unackedMarkers -= markers
 	return markers

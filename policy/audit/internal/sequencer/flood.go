@@ -137,7 +137,7 @@ func (s *Sequencer) classifyFloodTier(r *record.Record, joined *join.Result) flo
 
 // tryChargeRate takes the size of a record's lines from the rate of its client, and reports whether the rate allowed
 // it.
-func (f *floodLimiter) tryChargeRate(r *record.Record, size int, now time.Time) bool {
+func (f *floodLimiter) tryChargeRate(r *record.Record, size int, now time.Time) (isWithinRate bool) {
 	switch {
 	case !isSASLAuthenticated(r):
 		return f.anonymous.TryTake(r.Actor.Conn.ID, size, now)
@@ -148,7 +148,7 @@ func (f *floodLimiter) tryChargeRate(r *record.Record, size int, now time.Time) 
 }
 
 // suppressIfOverRate reports whether a record gets no lines, and counts its events if so.
-func (s *Sequencer) suppressIfOverRate(r *record.Record, joined *join.Result) bool {
+func (s *Sequencer) suppressIfOverRate(r *record.Record, joined *join.Result) (wasSuppressed bool) {
 	if r.Origin != "" { // it is from the journal of an earlier run
 		return false
 	}

@@ -54,7 +54,7 @@ func (t *topicNameWaiters) deferIfNameMissing(
 	r *record.Record,
 	joined *join.Result,
 	now func() time.Time,
-) bool {
+) (wasDeferred bool) {
 	namesTopics := r.Kind == record.KindExchange || r.Kind == record.KindLease
 	if t.expects == nil || r.Origin != "" || !namesTopics {
 		return false

@@ -229,7 +229,7 @@ func (f *File) Run(ctx context.Context, cursor *stream.Cursor, closing <-chan st
 	runWriteLoop(ctx, f, cursor, closing)
 }
 
-func (f *File) writeLines(lines []byte) (int, error) {
+func (f *File) writeLines(lines []byte) (wholeLineBytes int, err error) {
 	if !f.current.locked {
 		f.current.locked = tryLockShared(f.current.File)
 	}

@@ -109,7 +109,7 @@ func (r *rotator) rotationReason(info fs.FileInfo, nextBytes int) string {
 
 // renameIfRotationDue gives the open file the name of an old one if that is due, and reports whether the path must be
 // opened again.
-func (r *rotator) renameIfRotationDue(openInfo fs.FileInfo, nextBytes int) bool {
+func (r *rotator) renameIfRotationDue(openInfo fs.FileInfo, nextBytes int) (mustReopen bool) {
 	reason := r.rotationReason(openInfo, nextBytes)
 	if reason == "" || time.Since(r.failedAt) < rotationRetryInterval {
 		return false

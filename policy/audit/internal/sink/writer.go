@@ -26,7 +26,7 @@ type lineWriter struct {
 func isPipeOrSocket(info fs.FileInfo) bool { return info.Mode()&(fs.ModeNamedPipe|fs.ModeSocket) != 0 }
 
 // writeTo is destination.writeLines.
-func (w *lineWriter) writeTo(to io.Writer, lines []byte) (int, error) {
+func (w *lineWriter) writeTo(to io.Writer, lines []byte) (wholeLineBytes int, err error) {
 	if w.piecewise && len(lines) > pipeAtomicBytes {
 		end := bytes.LastIndexByte(lines[:pipeAtomicBytes], '\n')
 		if end < 0 {
@@ -100,7 +100,7 @@ func StdoutTail() []byte {
 	return (&openFile{File: f}).readTail(2 * envelope.MaxSize) // a whole line and an incomplete one, in either format
 }
 
-func (w *writer) writeLines(lines []byte) (int, error) { return w.lines.writeTo(w.to, lines) }
+func (w *writer) writeLines(lines []byte) (wholeLineBytes int, err error) { return w.lines.writeTo(w.to, lines) }
 
 func (w *writer) checkExternalChanges() {}
 

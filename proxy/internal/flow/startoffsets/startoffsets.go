@@ -168,7 +168,7 @@ func (g *Groups) RecordResponse(principal, group string, resp Response) (changed
 }
 
 // reserveEntry reports whether the principal has an entry for the group, or may add one. The caller must then set it.
-func (g *Groups) reserveEntry(principal, group string) bool {
+func (g *Groups) reserveEntry(principal, group string) (maySet bool) {
 	if _, known := g.byGroup[group][principal]; known {
 		return true
 	}

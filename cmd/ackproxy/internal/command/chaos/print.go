@@ -122,7 +122,7 @@ func (c *testCommand) printSummary(reports []*scenarioReport, ok bool) error {
 }
 
 // overallStatus returns the status of the whole scenario, and the check that has decided it.
-func (r *scenarioReport) overallStatus() (consumertest.Status, string) {
+func (r *scenarioReport) overallStatus() (overall consumertest.Status, explanation string) {
 	if r.Error != "" {
 		return consumertest.NotChecked, r.Error
 	}

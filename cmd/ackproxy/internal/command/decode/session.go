@@ -104,7 +104,7 @@ func (f *decodedFrame) markIncomplete(p rawFrame) {
 
 // popMatchingRequest finds the request that belongs to a response. Requests that get no response stay in the list,
 // which does no harm.
-func (s *session) popMatchingRequest(frame []byte) (pendingRequest, bool) {
+func (s *session) popMatchingRequest(frame []byte) (matching pendingRequest, found bool) {
 	if s.fixed != nil {
 		return *s.fixed, true
 	}
@@ -173,7 +173,7 @@ func rawSASLTokenCount(body []byte) int {
 
 // consumeSASLToken reports whether a frame is a raw SASL token, which must not be shown. Clients of Kafka 0.9 start
 // with a Kerberos token; no request starts with the same byte.
-func (s *session) consumeSASLToken(kind codec.Kind, frame []byte) bool {
+func (s *session) consumeSASLToken(kind codec.Kind, frame []byte) (wasToken bool) {
 	if kind == codec.Request && len(frame) > 4 && frame[4] == 0x60 {
 		s.tokens = [2]int{allTokens, allTokens}
 	}

@@ -30,7 +30,7 @@ func (n *node) childNamed(name string) *node {
 }
 
 // intChild returns the value of the integer child with this name.
-func (n *node) intChild(name string) (int64, bool) {
+func (n *node) intChild(name string) (value int64, found bool) {
 	if p := n.childNamed(name); p != nil {
 		v, ok := p.Value.(int64)
 		return v, ok

@@ -178,7 +178,7 @@ func (m *member) simulateWork(ctx context.Context, records int) {
 }
 
 // decideFlush reports whether to flush after this poll.
-func (m *member) decideFlush() bool {
+func (m *member) decideFlush() (shouldFlush bool) {
 	m.left--
 	if m.left < 0 {
 		m.flush, m.left = !m.flush, m.rng.IntN(maxPollsPerAckMode)

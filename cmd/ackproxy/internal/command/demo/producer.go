@@ -107,7 +107,7 @@ func (p *producer) firstError() error {
 }
 
 // endOffset returns the end offset of a partition, or false if it has no records.
-func (p *producer) endOffset(topic string, partition int32) (int64, bool) {
+func (p *producer) endOffset(topic string, partition int32) (offset int64, hasRecords bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	end, ok := p.ends[topic][partition]

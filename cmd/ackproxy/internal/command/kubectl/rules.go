@@ -114,7 +114,7 @@ func (i *invocation) listRulesConfigMaps(ctx context.Context) (map[string][]stri
 }
 
 // rulesConfigMap returns NAME or NAME/KEY for the rules file of the pod's proxy, or "".
-func (s *podSpec) rulesConfigMap() string {
+func (s *podSpec) rulesConfigMap() (nameAndKey string) {
 	proxy := s.containerNamed("ackproxy")
 	file := proxy.envValue("ACKPROXY_RULES")
 	for _, mount := range proxy.VolumeMounts {

@@ -304,7 +304,7 @@ func (t *trial) awaitPluginObservedOutcome(ctx context.Context, before host.Stat
 const pluginTimeout = 15 * time.Second
 
 // pollUntil reports whether a condition has become true in time.
-func (t *trial) pollUntil(ctx context.Context, condition func() bool) bool {
+func (t *trial) pollUntil(ctx context.Context, condition func() bool) (becameTrue bool) {
 	for end := time.Now().Add(pluginTimeout); !condition(); time.Sleep(time.Millisecond) {
 		if ctx.Err() != nil || time.Now().After(end) {
 			return false

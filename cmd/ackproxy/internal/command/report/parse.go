@@ -131,7 +131,7 @@ type target struct {
 	clients      []string // the first few client ids of its deliveries, in JSON
 }
 
-func (t *target) addClientIfNew(line []byte) bool {
+func (t *target) addClientIfNew(line []byte) (wasAdded bool) {
 	const maxClients = 8
 	_, id, _ := bytes.Cut(line, []byte(`{"client_id":`))
 	id, _, _ = bytes.Cut(id, []byte(`,"`))
@@ -164,7 +164,7 @@ func (p *blockParser) parseBlock(b *block) {
 }
 
 // skipIfUnselected reports whether a line is certain not to be selected, and describes it if so.
-func (p *blockParser) skipIfUnselected(text []byte, to *parsedLine) bool {
+func (p *blockParser) skipIfUnselected(text []byte, to *parsedLine) (wasSkipped bool) {
 	line := auditline.Scan(text)
 	at, ok := line.Time()
 	hasTime := ok && at.UnixMicro() > 0

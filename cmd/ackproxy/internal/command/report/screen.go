@@ -68,7 +68,7 @@ func (p *printer) printFittedScreen(s *screen) {
 }
 
 // dropLeastImportantPart drops the least important part, and reports whether there was one.
-func (l *layout) dropLeastImportantPart() bool {
+func (l *layout) dropLeastImportantPart() (wasDropped bool) {
 	switch {
 	case l.notes > maxRemarksPerKind:
 		l.notes--

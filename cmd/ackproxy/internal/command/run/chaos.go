@@ -12,7 +12,7 @@ import (
 
 // addChaosFlags adds the flags that allow fault injection. No other setting can allow it. The returned function reads
 // the flags.
-func addChaosFlags(cmd *cobra.Command) func() (config.Chaos, error) {
+func addChaosFlags(cmd *cobra.Command) (readFlags func() (config.Chaos, error)) {
 	var c config.Chaos
 	cmd.Flags().BoolVar(&c.Allowed, "allow-chaos", false,
 		"let users of this machine inject faults with \"ackproxy chaos arm\"")

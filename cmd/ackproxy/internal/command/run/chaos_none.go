@@ -8,6 +8,6 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
 )
 
-func addChaosFlags(*cobra.Command) func() (config.Chaos, error) {
+func addChaosFlags(*cobra.Command) (readFlags func() (config.Chaos, error)) {
 	return func() (config.Chaos, error) { return config.Chaos{}, nil }
 }

@@ -116,7 +116,7 @@ func (f *eventFilter) inPeriod(at time.Time) bool {
 
 // matchLine reports whether a line matches. The error says that it is damaged. With buffer, f.topics keeps a line that
 // matches unless its topic turns out to be another.
-func (f *eventFilter) matchLine(line []byte, bufferIfTopicUnknown bool) (bool, error) {
+func (f *eventFilter) matchLine(line []byte, bufferIfTopicUnknown bool) (isMatch bool, err error) {
 	if !f.mayMatchUnparsed(line) {
 		return false, nil
 	}

@@ -105,7 +105,7 @@ func (m *topicMatcher) resolveTopicID(id string, matches bool) {
 
 // matchOrBuffer reports whether an event that all other filters accept is about the wanted topic. If that is not known
 // yet, the result is false, and with buffer a copy of the line is kept for takeLateMatches.
-func (m *topicMatcher) matchOrBuffer(e *story.Event, line []byte, bufferIfTopicUnknown bool) bool {
+func (m *topicMatcher) matchOrBuffer(e *story.Event, line []byte, bufferIfTopicUnknown bool) (isMatch bool) {
 	t := &e.Target
 	if t.Topic != "" || t.TopicID == "" {
 		return t.Topic == m.wanted || t.TopicID == m.wanted
@@ -155,7 +155,7 @@ func (m *topicMatcher) takeLateMatches() [][]byte {
 
 // takeLateMatchFlag reports whether a line has turned out to match since the last call, after matchOrBuffer had refused
 // it.
-func (m *topicMatcher) takeLateMatchFlag() bool {
+func (m *topicMatcher) takeLateMatchFlag() (hadLateMatch bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	revised := m.revised

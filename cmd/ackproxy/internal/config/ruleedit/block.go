@@ -79,7 +79,7 @@ func (b blockList) lastMatchingLineStart(ruleIndex int, matches func(line string
 	return last
 }
 
-func (b blockList) withRule(e *Entry) string {
+func (b blockList) withRule(e *Entry) (newText string) {
 	if len(b.dashes) == 0 {
 		indent := indentOf(b.text[lineStart(b.text, b.key):]) + "  "
 		former := noRules.FindString(b.text[b.afterColon:])
@@ -100,7 +100,7 @@ func (b blockList) withRule(e *Entry) string {
 }
 
 // withRuleReplaced keeps the comments of the rule: one at the end of the new line, and any others above it.
-func (b blockList) withRuleReplaced(i int, e *Entry) string {
+func (b blockList) withRuleReplaced(i int, e *Entry) (newText string) {
 	start, end := b.dashes[i], lineEnd(b.text, b.lastMatchingLineStart(i, hasContent))
 	indent := indentOf(b.text[start:])
 	var above string
@@ -131,7 +131,7 @@ func lineComments(n *yaml.Node) (all []string) {
 	return all
 }
 
-func (b blockList) withoutRule(i int) string {
+func (b blockList) withoutRule(i int) (newText string) {
 	text := withoutLines(b.text, b.dashes[i], b.lastMatchingLineStart(i, hasContent))
 	if len(b.dashes) > 1 {
 		return text

@@ -213,13 +213,13 @@ func lineEnd(text string, at int) int {
 }
 
 // withLineAfter inserts a line behind the one with an offset.
-func withLineAfter(text string, at int, line string) string {
+func withLineAfter(text string, at int, line string) (newText string) {
 	end := lineEnd(text, at)
 	return text[:end] + "\n" + line + text[end:]
 }
 
 // withoutLines removes the lines with two offsets, and those between. They are not the first of the text.
-func withoutLines(text string, first, last int) string {
+func withoutLines(text string, first, last int) (newText string) {
 	return text[:max(lineStart(text, first)-1, 0)] + text[lineEnd(text, last):]
 }
 

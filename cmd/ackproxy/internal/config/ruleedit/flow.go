@@ -93,11 +93,11 @@ func (f flowList) formatEntry(e *Entry) string {
 	return e.YAML()
 }
 
-func (f flowList) withRuleReplaced(i int, e *Entry) string {
+func (f flowList) withRuleReplaced(i int, e *Entry) (newText string) {
 	return f.text[:f.items[i].start] + f.formatEntry(e) + f.text[f.items[i].end:]
 }
 
-func (f flowList) withRule(e *Entry) string {
+func (f flowList) withRule(e *Entry) (newText string) {
 	rule := f.formatEntry(e)
 	if len(f.items) == 0 {
 		return f.text[:f.open] + rule + f.text[f.open:]
@@ -114,7 +114,7 @@ func (f flowList) withRule(e *Entry) string {
 	return withLineAfter(f.text[:last.end]+","+f.text[last.end:], last.end, indent+rule)
 }
 
-func (f flowList) withoutRule(i int) string {
+func (f flowList) withoutRule(i int) (newText string) {
 	item := f.items[i]
 	commaBefore := 0
 	if i > 0 {
