@@ -12,9 +12,9 @@ import (
 func TestCreatingAMetricRegistersIt(t *testing.T) {
 	t.Parallel()
 	constructor := regexp.MustCompile(
-		`(register\(r, )?(prometheus|promauto)\.New(Counter|Gauge|Histogram|Summary|Untyped)\w*\(`)
+		`(registerOrReuse\(r, )?(prometheus|promauto)\.New(Counter|Gauge|Histogram|Summary|Untyped)\w*\(`)
 	root := os.DirFS("../..")
-	description := regexp.MustCompile(`prometheus\.NewDesc\("(\w+)",`)
+	description := regexp.MustCompile(`prometheus\.NewDesc\(\s*"(\w+)",`)
 
 	page, err := fs.ReadFile(root, "docs/reference/metrics.md") // generated from the registered metrics
 	if err != nil {

@@ -55,11 +55,9 @@ type Actor struct {
 	PrincipalSource string `json:"principal_source"` // "sasl:MECHANISM", "mtls" or "delegation_token"
 	PrincipalClaim  string `json:"principal_claim"`  // the claim of an OAuth token that has the name
 	VerifiedBy      string `json:"verified_by"`      // "broker" for SASL, "proxy" for a client certificate
-	// the client's address, or "null" with "audit.client_addresses: false"
-	Address string `json:"address"`
-	// "socket", "proxy_protocol" if a load balancer named it, or "omitted"
-	AddressSource string `json:"address_source"`
-	Claimed       struct {
+	Address         string `json:"address"`          // the client's address, or "null" with "audit.client_addresses: false"
+	AddressSource   string `json:"address_source"`   // "socket", "proxy_protocol" if a load balancer named it, or "omitted"
+	Claimed         struct {
 		ClientID *string `json:"client_id"`
 		Software string  `json:"software"`
 	} `json:"claimed"` // what the client says about itself, unverified
@@ -88,9 +86,8 @@ type Request struct {
 	SessionEpoch  *int32 `json:"session_epoch"`  // the epoch of the share session
 	ClosesSession bool   `json:"closes_session"` // whether the request closes that session
 	RenewAck      bool   `json:"renew_ack"`      // whether the request renews locks
-	// "exact"; "tolerated" if it is malformed but brokers accept it; else "anomalous"
-	Decode  string `json:"decode"`
-	Problem *struct {
+	Decode        string `json:"decode"`         // "exact"; "tolerated" if it is malformed but brokers accept it; else "anomalous"
+	Problem       *struct {
 		Reason string `json:"reason"`
 		At     int    `json:"at"`
 		Field  string `json:"field"`
@@ -114,11 +111,9 @@ type Requests struct {
 
 // Ack says what the client acknowledged, and what of it was forwarded to the broker.
 type Ack struct {
-	Mode string `json:"mode"` // always "not_observable"
-	// the client's ranges: "accept", "release", "reject", "renew", "gap" (no record) or "other(n)"
-	Asked []Range `json:"asked"`
-	// what the broker got: "same", "[]", or the ranges as policies left them
-	Forwarded     Forwarded `json:"forwarded"`
+	Mode          string    `json:"mode"`            // always "not_observable"
+	Asked         []Range   `json:"asked"`           // the client's ranges: "accept", "release", "reject", "renew", "gap" (no record) or "other(n)"
+	Forwarded     Forwarded `json:"forwarded"`       // what the broker got: "same", "[]", or the ranges as policies left them
 	Records       Offset    `json:"records"`         // the number of offsets
 	LockTimeoutMs int32     `json:"lock_timeout_ms"` // how long the broker locks records
 
@@ -134,19 +129,15 @@ type Ack struct {
 
 // Lease describes the leases in share.acquire, share.lease_lapsed and share.presumed_archived.
 type Lease struct {
-	Connection string     `json:"connection"` // the connection that delivered the records
-	Ranges     []Delivery `json:"ranges"`     // the deliveries
-	Records    Offset     `json:"records"`    // the number of offsets
-	// in "share.acquire": offsets that are known to be transaction markers
-	Markers []Offset `json:"markers"`
-	// in "share.acquire": how long the broker locks the records, or "null"
-	LockTimeoutMs int64 `json:"lock_timeout_ms"`
-	// in "share.acquire": the delays that a quota has put on this connection since its last delivery
-	ThrottleMs int64  `json:"throttle_ms"`
-	Reason     string `json:"reason"`     // why the lease ended
-	Confidence string `json:"confidence"` // "inferred", or "confirmed" by a redelivery
-	// in "share.presumed_archived": the delivery limit, whatever its source
-	AssumedLimit int `json:"assumed_limit"`
+	Connection    string     `json:"connection"`      // the connection that delivered the records
+	Ranges        []Delivery `json:"ranges"`          // the deliveries
+	Records       Offset     `json:"records"`         // the number of offsets
+	Markers       []Offset   `json:"markers"`         // in "share.acquire": offsets that are known to be transaction markers
+	LockTimeoutMs int64      `json:"lock_timeout_ms"` // in "share.acquire": how long the broker locks the records, or "null"
+	ThrottleMs    int64      `json:"throttle_ms"`     // in "share.acquire": the delays that a quota has put on this connection since its last delivery
+	Reason        string     `json:"reason"`          // why the lease ended
+	Confidence    string     `json:"confidence"`      // "inferred", or "confirmed" by a redelivery
+	AssumedLimit  int        `json:"assumed_limit"`   // in "share.presumed_archived": the delivery limit, whatever its source
 	Limit
 }
 
@@ -239,8 +230,7 @@ type Range struct {
 // Verdict is the broker's response. If the acknowledgement was not forwarded (state not_sent), it is what the client
 // was told.
 type Verdict struct {
-	// the broker's response: "accepted" (no error, also for a Reject), "refused", "unknown" or "not_sent"
-	State        string  `json:"state"`
+	State        string  `json:"state"`         // the broker's response: "accepted" (no error, also for a Reject), "refused", "unknown" or "not_sent"
 	Scope        string  `json:"scope"`         // "partition", or "request" if the broker refused the whole request
 	AnsweredBy   string  `json:"answered_by"`   // "broker", "proxy", or "null" if there was no response
 	ErrorCode    *int16  `json:"error_code"`    // the broker's error, or what the client got if nothing was sent
@@ -265,38 +255,32 @@ func (v *Verdict) MayBeApplied() bool {
 
 // Control is the "control" object of an audit.control event. The fields after Lines are set in gap events only.
 type Control struct {
-	Kind          string     `json:"kind"`           // what the event reports
-	Previous      []Previous `json:"previous"`       // in "start": how the earlier log of each sink ended
-	Policies      []Policy   `json:"policies"`       // in "start": the policies, in their order
-	RequestErrors bool       `json:"request_errors"` // in "start": the run counts errors in "share.requests"
-	// in "start": the run also counts fetches without records
-	EmptyFetches bool              `json:"empty_fetches"`
-	Reason       string            `json:"reason"`     // the cause, for example of a "gap"
-	Sink         string            `json:"sink"`       // the sink that lacks the events
-	Connection   string            `json:"connection"` // in "coverage": the connection that could not be read
-	Outcomes     uint64            `json:"outcomes"`   // in "missed": requests that did not reach the log
-	Scenario     string            `json:"scenario"`   // in "chaos_armed": the scenario
-	DryRun       bool              `json:"dry_run"`    // in "chaos_armed": whether it is a dry run
-	ForMs        int64             `json:"for_ms"`     // in "chaos_armed": how long faults are injected
-	Lines        uint64            `json:"lines"`      // in "skipped": lines that a slow reader missed
-	Lost         map[string]uint64 `json:"lost"`       // in "gap": lost events by type
-	FirstSeq     uint64            `json:"first_seq"`  // the sequence number of the first lost line
-	LastSeq      uint64            `json:"last_seq"`   // the sequence number of the last lost line
-	// the time of the first lost event, or the start of an outage or a limit
-	From time.Time `json:"from"`
-	// the time of the last lost event, or the end of a limit
-	To              time.Time `json:"to"`
-	Groups          []string  `json:"groups"`           // up to 16 groups that have lost events
-	GroupsTruncated bool      `json:"groups_truncated"` // whether more groups have lost events
-	// what was wrong with the sink, the address that is unreachable, or the names of the "rules"
-	Detail string `json:"detail"`
+	Kind            string            `json:"kind"`             // what the event reports
+	Previous        []Previous        `json:"previous"`         // in "start": how the earlier log of each sink ended
+	Policies        []Policy          `json:"policies"`         // in "start": the policies, in their order
+	RequestErrors   bool              `json:"request_errors"`   // in "start": the run counts errors in "share.requests"
+	EmptyFetches    bool              `json:"empty_fetches"`    // in "start": the run also counts fetches without records
+	Reason          string            `json:"reason"`           // the cause, for example of a "gap"
+	Sink            string            `json:"sink"`             // the sink that lacks the events
+	Connection      string            `json:"connection"`       // in "coverage": the connection that could not be read
+	Outcomes        uint64            `json:"outcomes"`         // in "missed": requests that did not reach the log
+	Scenario        string            `json:"scenario"`         // in "chaos_armed": the scenario
+	DryRun          bool              `json:"dry_run"`          // in "chaos_armed": whether it is a dry run
+	ForMs           int64             `json:"for_ms"`           // in "chaos_armed": how long faults are injected
+	Lines           uint64            `json:"lines"`            // in "skipped": lines that a slow reader missed
+	Lost            map[string]uint64 `json:"lost"`             // in "gap": lost events by type
+	FirstSeq        uint64            `json:"first_seq"`        // the sequence number of the first lost line
+	LastSeq         uint64            `json:"last_seq"`         // the sequence number of the last lost line
+	From            time.Time         `json:"from"`             // the time of the first lost event, or the start of an outage or a limit
+	To              time.Time         `json:"to"`               // the time of the last lost event, or the end of a limit
+	Groups          []string          `json:"groups"`           // up to 16 groups that have lost events
+	GroupsTruncated bool              `json:"groups_truncated"` // whether more groups have lost events
+	Detail          string            `json:"detail"`           // what was wrong with the sink, the address that is unreachable, or the names of the "rules"
 
-	Limit *FetchLimit `json:"limit"` // in "limited" and "limit_ended": the limit on the group's fetches
-	// in "limited" and "limit_ended": up to 16 members that the limit has applied to within a minute
-	Members []LimitedMember `json:"members"`
+	Limit   *FetchLimit     `json:"limit"`   // in "limited" and "limit_ended": the limit on the group's fetches
+	Members []LimitedMember `json:"members"` // in "limited" and "limit_ended": up to 16 members that the limit has applied to within a minute
 
-	// in "unanswered": fetches that may have acquired records between "from" and "to"
-	Fetches *UnansweredFetches `json:"fetches"`
+	Fetches *UnansweredFetches `json:"fetches"` // in "unanswered": fetches that may have acquired records between "from" and "to"
 }
 
 // UnansweredFetches counts fetches whose response the proxy has not seen. Each may have used up a delivery of any
