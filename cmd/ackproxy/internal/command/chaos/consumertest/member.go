@@ -83,7 +83,11 @@ func (m *member) newProxy(ctx context.Context, c config.Config, name string) (er
 		return err
 	}
 	m.audit.Reset()
-	m.app, err = app.New(ctx, c, zerolog.Nop(), app.Options{Instance: name, Observers: []policy.Observer{m}, DynamicPolicy: m})
+	m.app, err = app.New(ctx, c, zerolog.Nop(), app.Options{
+		Instance:      name,
+		Observers:     []policy.Observer{m},
+		DynamicPolicy: m,
+	})
 	if err == nil && len(m.app.Server().Listeners()) <= len(nodes) {
 		m.app.Close()
 		return errors.New("--ports: other processes keep taking the free ports: name a wider range")
