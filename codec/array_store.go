@@ -14,7 +14,7 @@ func (a Array[T]) Store(dst []byte) []byte {
 	return append(dst, a.raw...)
 }
 
-// Load makes a a view of what Store has appended at the start of b. It returns the size of that, or 0 if b does not
+// Load points a at what Store has appended at the start of b. It returns the size of that, or 0 if b does not
 // begin with an array.
 func (a *Array[T]) Load(b []byte) int {
 	if len(b) == 0 || optionalFields(b[0]) >= layoutCount {

@@ -1,5 +1,5 @@
 // Package host runs policies in their own processes, and restarts them when necessary. A Plugin implements
-// policy.Policy and policy.Observer, so that callers need not know about the process.
+// policy.Policy and policy.Observer, so that callers need not know about the process. Read [Start] first.
 //
 // # Checks before a start
 //

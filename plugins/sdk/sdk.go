@@ -4,9 +4,12 @@
 //		sdk.Serve(func(config []byte) (policy.Policy, error) { return newPolicy(config) })
 //	}
 //
-// For the policy, it makes no difference that it runs in another process: it gets the same requests as a built-in
-// policy, its context has the deadline, and its verdicts are applied in the same way. ackproxy logs everything that it
-// prints. Plugins do not work on Windows.
+// Start with [Serve] and [policy.Policy]. Package sdktest runs a policy in a unit test.
+//
+// The policy is called for the same requests as a built-in policy, its context has the deadline, and its verdicts are
+// applied in the same way. ackproxy logs everything that it prints. Plugins do not work on Windows.
+//
+// Request.Held is empty in a plugin's Decide: use Request.Acks or Request.Partitions.
 package sdk
 
 import (

@@ -1,6 +1,6 @@
 // Package failover keeps an unresponsive broker from holding anybody up. The proxy and its own Kafka clients share it.
 //
-// A lost node sends no reset, so every attempt to reach it takes a whole time-out. First tries the next address
+// A lost node sends no reset, so every attempt to reach it takes a whole time-out. [First] tries the next address
 // meanwhile. A Monitor remembers which addresses are unresponsive. Known has the brokers that can stand in for the
 // bootstrap brokers.
 //

@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// e2e/lag_test.go has the responses of real brokers. These are the ones that are hard to get from them.
+// e2e/backlog_test.go has the responses of real brokers. These are the ones that are hard to get from them.
 func TestFailuresLeaveTheRest(t *testing.T) {
 	type partition = kmsg.DescribeShareGroupOffsetsResponseGroupTopicPartition
 	topic := kmsg.DescribeShareGroupOffsetsResponseGroupTopic{Topic: "orders", Partitions: []partition{

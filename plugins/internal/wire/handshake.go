@@ -1,5 +1,5 @@
 // Package wire has what both ends of a plugin connection share: the handshake, and the translation between package
-// policy and its protobuf messages.
+// policy and its protobuf messages. Start with [RequestToProto] and [VerdictFromProto].
 package wire
 
 import "math"

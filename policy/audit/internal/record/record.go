@@ -1,7 +1,7 @@
 // Package record defines what the journal holds: the facts from which lines are made, in a compact binary form. Start
 // with [Record].
 //
-// A record is a sequence of sections, each of which begins with its tag. An exchange has a request, and later an
+// A record is a sequence of sections, each of which begins with its tag. An exchange has a request, and later a
 // response. Any record gets an origin if a later run takes it over. Numbers are varints, and texts have their length in
 // front. The form is stored on disk: a change needs a new tag.
 package record
