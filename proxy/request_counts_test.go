@@ -66,7 +66,7 @@ func TestOnlyErrorsOfBrokersAreCounted(t *testing.T) {
 
 	ask(heartbeat, &kmsg.ShareGroupHeartbeatResponse{ErrorCode: 81})
 
-	<-s.stopAccepting()
+	<-s.beginShutdown()
 	want := errorCounts{
 		"ShareFetch g/0 error 30 false": 1, "ShareFetch g/0 error 100 true": 2, "ShareFetch g/0 error 30 true": 1,
 		"FindCoordinator h/0 error 15 false": 1, "ShareGroupHeartbeat i/0 error 81 true": 1,

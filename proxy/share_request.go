@@ -154,7 +154,7 @@ func (r *requestHandler) runPolicies(
 
 	// The audit writes what is about to be forwarded to its journal. If that is required and fails, all is withheld.
 	if hasAcks && (outcome.Decision == nil || outcome.Decision.Close != policy.CloseBefore) {
-		r.journalIntent(outcome)
+		r.journalIntentOrWithhold(outcome)
 	}
 	if outcome.Decision == nil {
 		return nil, nil

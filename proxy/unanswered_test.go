@@ -69,7 +69,7 @@ func TestFetchesWithoutAnAnswerAreCounted(t *testing.T) {
 
 			_, _ = closedBy(client)
 			client.Close()
-			<-s.stopAccepting()
+			<-s.beginShutdown()
 
 			if n := got.fetches.Load(); n != c.want {
 				t.Errorf("%d fetches count as unanswered, want %d", n, c.want)

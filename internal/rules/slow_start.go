@@ -123,8 +123,8 @@ func hasLimit(rules []fetchRule, l fetchlimit.Limit) bool {
 	return slices.ContainsFunc(rules, func(r fetchRule) bool { return r.limit == l })
 }
 
-// latestSlowStart returns what follows from the matching rule that has ended last, or the zero value.
-func (s *Set) latestSlowStart(matches func(*fetchRule) bool) (latest fetchlimit.Limit) {
+// slowStartAfterLastEndedRule returns what follows from the matching rule that has ended last, or the zero value.
+func (s *Set) slowStartAfterLastEndedRule(matches func(*fetchRule) bool) (latest fetchlimit.Limit) {
 	consider := func(r *fetchRule) {
 		if !IsRecentEnd(r.limit.Until) || !matches(r) {
 			return
@@ -148,12 +148,12 @@ func (s *Set) latestSlowStart(matches func(*fetchRule) bool) (latest fetchlimit.
 
 // SlowStart implements fetchlimit.Rules.
 func (p *Policy) SlowStart(request *policy.Request) fetchlimit.Limit {
-	return p.set.Load().latestSlowStart(func(r *fetchRule) bool { return r.MatchesMember(request) })
+	return p.set.Load().slowStartAfterLastEndedRule(func(r *fetchRule) bool { return r.MatchesMember(request) })
 }
 
 // SlowStartOf returns the slow start of any members of a group, or nil.
 func (p *Policy) SlowStartOf(group string) *proxystatus.SlowStart {
-	limit := p.set.Load().latestSlowStart(func(r *fetchRule) bool {
+	limit := p.set.Load().slowStartAfterLastEndedRule(func(r *fetchRule) bool {
 		exemptsOnlySome := r.limit.NoEase && !r.limit.AllMembers && !r.limit.AnyMember
 		return pattern.MatchesAny(r.Match.Group, group) && !exemptsOnlySome
 	})

@@ -64,7 +64,7 @@ func (o *outputLogger) Write(p []byte) (int, error) {
 			break
 		}
 
-		o.logLine()
+		o.logLineRateLimited()
 		p = p[end+1:]
 	}
 
@@ -83,7 +83,7 @@ func (o *outputLogger) flush() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if len(o.line) > 0 {
-		o.logLine()
+		o.logLineRateLimited()
 	}
 	o.logSuppressedCount()
 }
@@ -95,7 +95,7 @@ func (o *outputLogger) lastLine() string {
 	return o.lastText
 }
 
-func (o *outputLogger) logLine() {
+func (o *outputLogger) logLineRateLimited() {
 	level, text := parseLogLine(o.line)
 	if o.truncated {
 		text += " …"

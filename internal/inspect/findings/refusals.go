@@ -24,8 +24,8 @@ func isTransientErrorCode(code int16) bool {
 	}
 }
 
-// lastMemberActivity returns when a member of a group was last seen with records.
-func lastMemberActivity(v *ledger.View, group string) (at micros.Time) {
+// lastSeenWithRecords returns when a member of a group was last seen with records.
+func lastSeenWithRecords(v *ledger.View, group string) (at micros.Time) {
 	for _, m := range v.ByGroup[group] {
 		at = max(at, m.LastSeen)
 	}
@@ -35,7 +35,7 @@ func lastMemberActivity(v *ledger.View, group string) (at micros.Time) {
 // checkRefusedLookalikeClients makes the check inconclusive if a group's work has ended, and clients that look like its
 // members were refused.
 func checkRefusedLookalikeClients(v *ledger.View, t *ledger.Topic) (all ruleResult) {
-	served := lastMemberActivity(v, t.Group.Name)
+	served := lastSeenWithRecords(v, t.Group.Name)
 	for _, r := range v.Refused[t.Group.Name] {
 		looksLikeMember := r.HasMemberClientID && !r.ConcernsGroup
 		workHasStopped := served < r.From || r.To.Sub(served) >= micros.Minute
@@ -50,7 +50,7 @@ func checkRefusedLookalikeClients(v *ledger.View, t *ledger.Topic) (all ruleResu
 // findRefusedRequests returns a finding for each error that does not pass by itself, or has lasted.
 func findRefusedRequests(v *ledger.View) (all []Finding) {
 	for group, ofGroup := range v.Refused {
-		served := lastMemberActivity(v, group)
+		served := lastSeenWithRecords(v, group)
 		for _, r := range ofGroup {
 			f := Finding{
 				Kind:  Failing,

@@ -67,7 +67,7 @@ func (v *Verifier) Export(ctx context.Context, source Source, w io.Writer) (line
 		}
 	}
 
-	if err := source.Replay(ctx, e.writeOrBufferLine); err != nil {
+	if err := source.Replay(ctx, e.exportInOrderIfInScope); err != nil {
 		return e.written, err
 	}
 
@@ -86,7 +86,7 @@ func (r *proxyRun) nextPresentSeq(seq uint64) uint64 {
 	return seq
 }
 
-func (e *exporter) writeOrBufferLine(text []byte, at Position) error {
+func (e *exporter) exportInOrderIfInScope(text []byte, at Position) error {
 	if e.verifier.isUnreadableEventInPeriod(text, at) {
 		return e.writeLine(text)
 	}

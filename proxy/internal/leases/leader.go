@@ -127,8 +127,8 @@ func isNotLeaderError(code int16) bool {
 	return code == unknownTopicOrPartition || code == notLeaderOrFollower || code == fencedLeaderEpoch
 }
 
-// voidLeasesLockedAt voids the leases that were locked at a time.
-func (leases *partitionLeases) voidLeasesLockedAt(at time.Time) {
+// voidLeasesHeldAt voids the leases that were locked at a time.
+func (leases *partitionLeases) voidLeasesHeldAt(at time.Time) {
 	for i := range leases.spans {
 		if s := &leases.spans[i]; s.isLockedAt(at) && !s.acquiredAt.After(at) {
 			s.void = true

@@ -194,7 +194,7 @@ func (m *Member) markAcceptedPartitions(rows []policy.PartitionResult, receivedA
 		case p.ErrorCode == 0:
 			leases.mark = mark
 		case isNotLeaderError(p.ErrorCode):
-			leases.voidLeasesLockedAt(receivedAt)
+			leases.voidLeasesHeldAt(receivedAt)
 		}
 	}
 

@@ -41,8 +41,8 @@ type batchedSend struct {
 	err  error
 }
 
-// readAheadForReadyHalves moves halves from the turn to the batch, and reads for them.
-func (l *eventLoop) readAheadForReadyHalves() {
+// takeBatchAndReadAhead moves halves from the turn to the batch, and reads for them.
+func (l *eventLoop) takeBatchAndReadAhead() {
 	l.buffers = batchPool.Get().(*batchBuffers)
 	n := 0
 	used := 0

@@ -104,7 +104,7 @@ func (l *eventLoop) run() {
 			}
 			return
 		}
-		l.readAheadForReadyHalves()
+		l.takeBatchAndReadAhead()
 	}
 }
 

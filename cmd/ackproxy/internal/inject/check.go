@@ -19,7 +19,7 @@ var (
 // validateInjection refuses pods that could not start, or that would bypass ackproxy. Its texts are the same as in
 // ackproxy-check in the chart. addresses are those that the application had.
 func (p *pod) validateInjection(addresses []string) error {
-	upstream := lastOrNil(p.upstreamEnvEntries())
+	upstream := lastOrNil(p.findSidecarUpstreamEnvEntries())
 	taken := p.declaredPorts()
 	lacksAddress := upstream == nil && !strings.Contains(p.ackproxyAnnotation("config"), "upstream:")
 	switch {

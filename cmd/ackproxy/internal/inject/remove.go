@@ -73,7 +73,7 @@ func (p *pod) inferOriginalEnv(c object) object {
 	fromEnvFrom := p.upstreamComesFromEnvFrom()
 	if fromEnvFrom {
 		original[p.bootstrapVariable] = nil
-	} else if e := lastOrNil(p.upstreamEnvEntries()); e != nil {
+	} else if e := lastOrNil(p.findSidecarUpstreamEnvEntries()); e != nil {
 		e = deepCopy(e).(object)
 		e["name"] = p.bootstrapVariable
 		original[p.bootstrapVariable] = e

@@ -98,7 +98,7 @@ func (p *pod) hasSetting(setting string) bool {
 }
 
 func (p *pod) setSidecarEnv(name, value string) {
-	if name == upstreamVariable && len(p.upstreamEnvEntries()) > 1 {
+	if name == upstreamVariable && len(p.findSidecarUpstreamEnvEntries()) > 1 {
 		p.replaceUpstreams()
 	}
 	upsertInList(p.sidecar, "env", "name", object{"name": name, "value": value})

@@ -14,8 +14,8 @@ func isUpstreamEnvEntry(e object) bool {
 	return strings.HasPrefix(stringField(e, "name"), upstreamVariable)
 }
 
-// upstreamEnvEntries returns the entries of the sidecar's env that may have Kafka's address.
-func (p *pod) upstreamEnvEntries() []object {
+// findSidecarUpstreamEnvEntries returns the entries of the sidecar's env that may have Kafka's address.
+func (p *pod) findSidecarUpstreamEnvEntries() []object {
 	return slices.DeleteFunc(objectList(p.sidecar["env"]), func(e object) bool { return !isUpstreamEnvEntry(e) })
 }
 
@@ -26,7 +26,7 @@ func (p *pod) replaceUpstreams(entries ...any) {
 
 // upstreamComesFromEnvFrom reports whether the sidecar takes Kafka's address from the application's envFrom.
 func (p *pod) upstreamComesFromEnvFrom() bool {
-	entries := p.upstreamEnvEntries()
+	entries := p.findSidecarUpstreamEnvEntries()
 	only := p.bootstrapKeyRefsInEnvFrom()
 	return len(entries) > 1 ||
 		(len(entries) == 1 && len(only) == 1 && equalJSON(entries[0]["valueFrom"], asRequiredKeyRef(only[0])))

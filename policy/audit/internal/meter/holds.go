@@ -244,7 +244,7 @@ func (m *Meter) observeDeliveryHoldTime(
 
 	holds.seconds.observeForRecords(held.Seconds(), records)
 	if d.Locked && d.Lock > 0 {
-		holds.lockUsed.observeForRecords(lockUsedRatio(x, d, held), records)
+		holds.lockUsed.observeForRecords(lockUsedRatioSinceRenew(x, d, held), records)
 	}
 }
 
@@ -259,9 +259,9 @@ func (m *Meter) takeExpiredUnacked(member deliveryKey, d *record.Delivery) (reco
 	return records
 }
 
-// lockUsedRatio returns the part of the current lock that has passed. d.Lock has grown with each Renew, so the length
+// lockUsedRatioSinceRenew returns the part of the current lock that has passed. d.Lock has grown with each Renew, so the length
 // of one lock comes from the response. Brokers that know Renews state it there.
-func lockUsedRatio(x *record.Exchange, d *record.Delivery, held time.Duration) float64 {
+func lockUsedRatioSinceRenew(x *record.Exchange, d *record.Delivery, held time.Duration) float64 {
 	lock := d.Lock
 	if stated := time.Duration(x.Reply.LockTimeoutMs) * time.Millisecond; stated > 0 {
 		lock = min(lock, stated)

@@ -35,7 +35,7 @@ type execTarget struct {
 
 func (i *invocation) runInPod(ctx context.Context) error {
 	session := session{Kubectl: suggest.Kubectl{Flags: i.pluginFlags}}
-	input, err := i.openInput(&session)
+	input, err := i.redirectInputToStdin(&session)
 	if err != nil {
 		return err
 	}
@@ -65,8 +65,8 @@ func (i *invocation) runInPod(ctx context.Context) error {
 	return run(live)
 }
 
-// openInput returns what the command reads as standard input, or nil.
-func (i *invocation) openInput(s *session) (*os.File, error) {
+// redirectInputToStdin returns what the command reads as standard input, or nil.
+func (i *invocation) redirectInputToStdin(s *session) (*os.File, error) {
 	if len(i.auditFileArgs()) > 0 {
 		return os.Stdin, nil
 	}

@@ -11,8 +11,8 @@ import (
 	"github.com/ackproxy/ackproxy/internal/kafka/batch"
 )
 
-// applyMemoryLimits applies the limits that concern the whole process, and says which budgets were lowered.
-func applyMemoryLimits(limit config.MemoryLimit, fitted config.Memory, log zerolog.Logger) {
+// applyHeapAndBatchLimits applies the limits that concern the whole process, and says which budgets were lowered.
+func applyHeapAndBatchLimits(limit config.MemoryLimit, fitted config.Memory, log zerolog.Logger) {
 	if limit.Go == 0 {
 		return
 	}

@@ -32,7 +32,7 @@ func TestLimitMemory(t *testing.T) {
 			defer debug.SetMemoryLimit(debug.SetMemoryLimit(math.MaxInt64))
 			defer batch.SetLimit(batch.MaxSize)
 			var log bytes.Buffer
-			applyMemoryLimits(c.limit, config.Memory{LargestBatch: 64 << 20}, zerolog.New(&log))
+			applyHeapAndBatchLimits(c.limit, config.Memory{LargestBatch: 64 << 20}, zerolog.New(&log))
 			if got := debug.SetMemoryLimit(-1); got != c.want || (batch.Limit() == batch.MaxSize) != (c.says == "") {
 				t.Errorf("the limit is %d, want %d; that of a batch is %d", got, c.want, batch.Limit())
 			}

@@ -202,7 +202,7 @@ func (f *file) readPcapngBlock() (*frame, error) {
 	if err != nil {
 		return nil, err
 	}
-	return f.parseBlockBody(kind, b[:size])
+	return f.parsePacketOrApplyMetadata(kind, b[:size])
 }
 
 // detectSectionByteOrder finds out the byte order of a section from its header.
@@ -220,8 +220,8 @@ func (f *file) detectSectionByteOrder() error {
 	return fmt.Errorf("the section's byte order is % x", magic)
 }
 
-// parseBlockBody reads the body of a block, which has at least the minimum size for its type.
-func (f *file) parseBlockBody(kind uint32, b []byte) (*frame, error) {
+// parsePacketOrApplyMetadata reads the body of a block, which has at least the minimum size for its type.
+func (f *file) parsePacketOrApplyMetadata(kind uint32, b []byte) (*frame, error) {
 	switch kind {
 	case blockSection:
 		f.skipSection = f.order.Uint16(b[4:]) != 1
