@@ -57,7 +57,7 @@ func addShortLived(f *feed, first, end, partitions int) {
 func TestShortLivedGroupsAreForgotten(t *testing.T) {
 	t.Parallel()
 	f := feedOf(t)
-	addShortLived(f, 0, testenv.Rounds(2500, 2*idleEvictionThreshold+50), 1)
+	addShortLived(f, 0, testenv.Rounds(2500, 2250), 1)
 	if m := f.model; m.windows.Len() != idleEvictionThreshold || m.members.Len() != idleEvictionThreshold ||
 		m.facts.Len() > 2*idleEvictionThreshold {
 		t.Errorf("after eviction: got %d windows, %d members and %d groups, want %d windows and members, and at most twice as many groups",
