@@ -15,7 +15,9 @@ type endpoint struct {
 	tags     []byte // the tagged fields, unchanged
 }
 
-func (e *endpoint) addressFields() (nodeID int32, hostField *string, portField *int32) { return e.id, &e.host, &e.port }
+func (e *endpoint) addressFields() (nodeID int32, hostField *string, portField *int32) {
+	return e.id, &e.host, &e.port
+}
 
 // responseTail is the end of a Produce, Fetch or ShareFetch response: the node endpoints and the other top-level tagged
 // fields.

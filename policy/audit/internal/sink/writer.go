@@ -100,7 +100,9 @@ func StdoutTail() []byte {
 	return (&openFile{File: f}).readTail(2 * envelope.MaxSize) // a whole line and an incomplete one, in either format
 }
 
-func (w *writer) writeLines(lines []byte) (wholeLineBytes int, err error) { return w.lines.writeTo(w.to, lines) }
+func (w *writer) writeLines(lines []byte) (wholeLineBytes int, err error) {
+	return w.lines.writeTo(w.to, lines)
+}
 
 func (w *writer) checkExternalChanges() {}
 
