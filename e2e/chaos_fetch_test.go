@@ -83,10 +83,15 @@ func TestChaosFetchError(t *testing.T) {
 
 	for _, kind := range client.Kinds {
 		t.Run(string(kind), func(t *testing.T) {
+			// If the error is already buffered, Java's poll throws before it sends the pending acknowledgements.
+			mode := client.Explicit
+			if kind == client.Java {
+				mode = client.ExplicitSync
+			}
 			consume := func(id, bootstrap, topic string) *client.Client {
 				return start(t, client.Spec{
 					Kind: kind, ID: id, Bootstrap: bootstrap, Topic: topic, Group: group(t, c, id, nil),
-					Mode: client.Explicit, Work: time.Millisecond, MaxPoll: 10, RecordLimit: true, PollErrors: true,
+					Mode: mode, Work: time.Millisecond, MaxPoll: 10, RecordLimit: true, PollErrors: true,
 				})
 			}
 			direct := consume("direct", c.Bootstrap(), "fetch-damaged")
