@@ -65,7 +65,7 @@ func TestHeadersAllocateNothing(t *testing.T) {
 func TestManyBatchesCostTheirBytes(t *testing.T) {
 	body := ackBody(1, 1, 1_000_000, 1)
 	var m ShareAcknowledgeRequest
-	// The count is that of the whole process. The average of several runs is rounded down, so it leaves out what the
+	// The count covers the whole process. The average of several runs is rounded down, so it leaves out what the
 	// runtime does once.
 	if n := testing.AllocsPerRun(10, func() {
 		if o, p := m.Decode(body, 0, 2); o != Exact {

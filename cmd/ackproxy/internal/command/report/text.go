@@ -42,7 +42,7 @@ type printer struct {
 	width int
 	all   bool
 	now   time.Time
-	// knowsRulesFile says that the commands find the file of rules by themselves, because the report is of the proxy on
+	// knowsRulesFile says that the commands find the rules file by themselves, because the report is of the proxy on
 	// this machine.
 	knowsRulesFile bool
 	oneScreen      bool   // see screen.go

@@ -24,14 +24,14 @@ const maxValues = 1 << 20
 
 var errLayout = errors.New("its layout cannot be edited without changing other rules (write it as plain YAML with one list below rules:, or edit it by hand)")
 
-// Document is a valid file of rules. It never changes.
+// Document is a valid rules file. It never changes.
 type Document struct {
 	Bytes    []byte
 	Rules    []rules.Rule
 	warnings []*settings.Mistake
 }
 
-// ValidationErrors is the error for a text that is no valid file of rules.
+// ValidationErrors is the error for a text that is no valid rules file.
 type ValidationErrors []*settings.Mistake
 
 // Error names each error with its position.

@@ -305,7 +305,7 @@ func (v *viewer) timelineGroup(m *model) string {
 	return ""
 }
 
-// selectedGroupRates returns the rates of the selected group. Those of all groups must not pass for the rates of an
+// selectedGroupRates returns the rates of the selected group. The total rates must not pass for the rates of an
 // idle one.
 func (v *viewer) selectedGroupRates(m *model, now time.Time) *ratesView {
 	if v.group == "" || m.groupRates.Contains(v.group) {

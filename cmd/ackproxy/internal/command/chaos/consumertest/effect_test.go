@@ -90,7 +90,7 @@ func TestKillBeforePrinting(t *testing.T) {
 	}
 }
 
-// TestGarbledOutput: Maven's codes excuse one missing key for each SIGTERM, and those of a logger do not.
+// TestGarbledOutput: Maven's codes excuse one missing key for each SIGTERM, and a logger's codes do not.
 func TestGarbledOutput(t *testing.T) {
 	for line, excused := range map[string]bool{"\x1b[0ma-1\n": true, "\x1b[32ma-1\x1b[0m\n": false, "a-1\n": false} {
 		test := &trial{
