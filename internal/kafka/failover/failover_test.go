@@ -74,6 +74,9 @@ type broker struct {
 	connectsIn, answersIn time.Duration
 	gone, recovered       atomic.Bool
 	connections           atomic.Int32
+	// probes counts the connections that carry a request. Only those cost a broker a TLS handshake: of two dials that
+	// overlap, the slower one is closed unused.
+	probes atomic.Int32
 }
 
 func (b *broker) connect(ctx context.Context, _ string) (net.Conn, error) {
@@ -89,7 +92,11 @@ func (b *broker) connect(ctx context.Context, _ string) (net.Conn, error) {
 
 	near, far := net.Pipe()
 	go func() {
-		far.Read(make([]byte, 1000))
+		if _, err := far.Read(make([]byte, 1000)); err != nil {
+			return
+		}
+		b.probes.Add(1)
+
 		far.SetReadDeadline(time.Now().Add(answersIn))
 		if _, err := far.Read(make([]byte, 1)); errors.Is(err, os.ErrDeadlineExceeded) { // the probe still waits
 			far.Write([]byte{0, 0, 0, 0})

@@ -55,7 +55,9 @@ func TestMonitorsShareProbes(t *testing.T) {
 
 func TestSlowBrokerStaysReachableUntilItDies(t *testing.T) {
 	onSlowBroker(t, func(t *testing.T, b *broker) {
+		synctest.Wait()
 		b.connections.Store(0)
+		b.probes.Store(0)
 		for second := range 600 {
 			b.Suspect()
 			time.Sleep(time.Second)
@@ -64,8 +66,15 @@ func TestSlowBrokerStaysReachableUntilItDies(t *testing.T) {
 			}
 		}
 
-		if probes := b.connections.Load(); probes > 45 {
-			t.Errorf("got %d probes in ten minutes, want at most 45", probes)
+		const maxProbes = 38 // one in 16 s, which is the shortest gap that the jitter allows
+		synctest.Wait()
+		probes := b.probes.Load()
+		if probes > maxProbes {
+			t.Errorf("got %d probes in ten minutes, want at most %d", probes, maxProbes)
+		}
+		// On the fake clock, the suspicion and probeWhileSlow can dial at the same instant.
+		if dials := b.connections.Load(); dials > 2*probes {
+			t.Errorf("got %d dials for %d probes, want at most two for each", dials, probes)
 		}
 
 		b.gone.Store(true)
