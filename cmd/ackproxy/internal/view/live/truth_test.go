@@ -291,7 +291,23 @@ func TestLateAcknowledgement(t *testing.T) {
 	}
 }
 
-// CompareWithExplain compares the page with the stories at many moments of a log.
+// showsNewState reports whether the event's window has a record in a state that has not been compared yet.
+func showsNewState(m *model, e *story.Event, compared map[story.State]int) bool {
+	w, ok := m.windows.Peek(windowKey{e.Target.Group, e.Target.TopicID, e.Target.Partition})
+	if !ok {
+		return false
+	}
+
+	for i := range w.ranges {
+		if compared[w.ranges[i].Result(m.storyScope(w)).State] == 0 {
+			return true
+		}
+	}
+	return false
+}
+
+// CompareWithExplain compares the page with the stories at regular moments of a log, and whenever a state first
+// appears: a released record is acquired again so soon that the regular moments can all miss it.
 func CompareWithExplain(t *testing.T, lines *bytes.Buffer) {
 	m, d := newModel(), diary{of: map[windowKey]map[int64][]*story.Event{}}
 	n, states := 0, map[story.State]int{}
@@ -303,7 +319,7 @@ func CompareWithExplain(t *testing.T, lines *bytes.Buffer) {
 
 		m.addEvent(e)
 		d.add(e)
-		if n++; n%500 == 0 {
+		if n++; n%500 == 0 || showsNewState(m, e, states) {
 			for s, n := range d.compare(t, m, false) {
 				states[s] += n
 			}
