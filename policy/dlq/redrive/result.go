@@ -1,0 +1,95 @@
+package redrive
+
+// Result says what a redrive has done, or would do.
+type Result struct {
+	Topic    string         `json:"topic"`
+	Group    string         `json:"group"`
+	DryRun   bool           `json:"dry_run"`
+	Read     int64          `json:"read"`
+	Redriven int64          `json:"redriven"`
+	To       map[string]int `json:"to"` // records written to each topic
+	Filtered int64          `json:"filtered"`
+	Skipped  Skipped        `json:"skipped"`
+	// offsets left for a later run: in each partition, everything after the first dead letter that is not old enough
+	// yet
+	Younger   int64 `json:"younger"`
+	Done      bool  `json:"done"` // everything that was there at the start is handled, except Younger
+	Remaining int64 `json:"remaining"`
+
+	Duplicates int64 `json:"duplicates"` // dead letters whose record was replayed already, or has a fuller dead letter
+	Accepted   int64 `json:"accepted"`   // dead letters whose group accepted the record afterwards
+	// AcceptedLate counts the replayed records that a member had finished, and accepted after its lock. That work runs
+	// again.
+	AcceptedLate int64 `json:"accepted_late"`
+	// OtherGroups has, by topic, the groups that receive a replayed record although they did not reject it.
+	OtherGroups map[string][]string `json:"other_groups,omitempty"`
+	Warnings    []string            `json:"warnings,omitempty"` // what the run could not check or remember
+	// ShareGroups has the share groups that would receive the records of a dry run, as far as they are known.
+	ShareGroups []string `json:"share_groups,omitempty"`
+
+	Discarded    int64 `json:"discarded"`     // not replayed, because of Discard
+	NoRecord     int64 `json:"no_record"`     // offsets of transaction markers, and of aborted or compacted records
+	KnownExpired int64 `json:"known_expired"` // expired records that an earlier run has reported
+	Limited      bool  `json:"limited"`       // Options.Limit has ended the run
+	// NoPayloadTopics divides Skipped.NoPayload by source topic.
+	NoPayloadTopics map[string]int64 `json:"no_payload_topics,omitempty"`
+	// UncertainCauses has the values for Options.Include that would replay Skipped.Uncertain.
+	UncertainCauses []string `json:"uncertain_causes,omitempty"`
+}
+
+// Skipped counts records that were not replayed. The position moves past them, so that they do not block others.
+type Skipped struct {
+	Hops      int64 `json:"hops"`       // too many hops
+	NoPayload int64 `json:"no_payload"` // the dead letter has only headers
+	NoTopic   int64 `json:"no_topic"`   // the original topic is not known, or does not exist
+	// refused by the target topic, for example because the record is too large or has no key
+	Refused  int64 `json:"refused"`
+	NoLetter int64 `json:"no_letter"` // not a dead letter
+
+	Superseded int64 `json:"superseded"` // the target is compacted, and the key has a newer value or was deleted
+	Newer      int64 `json:"newer"`      // the dead letter has a later version of the format
+
+	Expired int64 `json:"expired"` // retention has deleted the record from its source topic
+	// the source topic was recreated or truncated, so the offset means another record
+	Recreated int64 `json:"recreated"`
+	Timestamp int64 `json:"timestamp"` // the timestamp at the offset suggests another record
+	Uncertain int64 `json:"uncertain"` // the list is not sure that the record was lost
+}
+
+// Letters returns how many selected dead letters were not replayed.
+func (s *Skipped) Letters() int64 {
+	return s.Hops + s.NoPayload + s.NoTopic + s.Refused + s.Superseded + s.Newer +
+		s.Expired + s.Recreated + s.Timestamp + s.Uncertain
+}
+
+func (r *Result) countSkippedWithoutPayload(topic string, count int64) {
+	if r.NoPayloadTopics == nil {
+		r.NoPayloadTopics = map[string]int64{}
+	}
+	r.NoPayloadTopics[topic] += count
+	r.Skipped.NoPayload += count
+}
+
+func (r *Result) addCounts(o *Result) {
+	r.Read += o.Read
+	r.Redriven += o.Redriven
+	r.Filtered += o.Filtered
+	r.Duplicates += o.Duplicates
+	r.Accepted += o.Accepted
+	r.AcceptedLate += o.AcceptedLate
+	r.Skipped.Superseded += o.Skipped.Superseded
+	r.Skipped.Newer += o.Skipped.Newer
+	r.Skipped.Hops += o.Skipped.Hops
+	r.Skipped.NoTopic += o.Skipped.NoTopic
+	r.Skipped.Refused += o.Skipped.Refused
+	r.Skipped.NoLetter += o.Skipped.NoLetter
+	r.Discarded += o.Discarded
+
+	for topic, count := range o.NoPayloadTopics {
+		r.countSkippedWithoutPayload(topic, count)
+	}
+
+	for topic, n := range o.To {
+		r.To[topic] += n
+	}
+}
