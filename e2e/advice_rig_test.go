@@ -24,7 +24,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
-// adviceRig has two groups with the same members and the same trouble, behind sidecars with one file of rules. Only the group
+// adviceRig has two groups with the same members and the same trouble, behind sidecars with one rules file. Only the group
 // treated gets what the report advises.
 type adviceRig struct {
 	*rulesRig

@@ -29,7 +29,7 @@ import (
 	"github.com/ackproxy/ackproxy/policy"
 )
 
-// rulesRig is a proxy with a file of rules, and a topic with one partition. The key of each record is its offset.
+// rulesRig is a proxy with a rules file, and a topic with one partition. The key of each record is its offset.
 type rulesRig struct {
 	*testing.T
 	cluster     *kafka.Cluster

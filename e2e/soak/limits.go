@@ -66,7 +66,7 @@ func (r *rig) limitFetches(do string, bounds func(*member, time.Duration) (least
 	return end, r.storeRules()
 }
 
-// fetchRules returns the lines of the file of rules that limit fetches.
+// fetchRules returns the lines of the rules file that limit fetches.
 func (r *rig) fetchRules() (text string) {
 	for _, m := range r.all {
 		if r.fetchAction != "" && m.path != direct {

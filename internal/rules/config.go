@@ -28,7 +28,7 @@ func ParseConfig(text []byte) (*Config, *settings.Mistakes) {
 	return c, problems
 }
 
-// Parse reads the text of a file of rules. The rules are usable only if there are no errors.
+// Parse reads the text of a rules file. The rules are usable only if there are no errors.
 func Parse(text []byte) ([]Rule, *settings.Mistakes) {
 	file, problems := settings.Read[struct {
 		Rules []Rule `yaml:"rules" default:""`

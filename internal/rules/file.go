@@ -11,14 +11,14 @@ import (
 	"github.com/ackproxy/ackproxy/internal/util/files"
 )
 
-// MaxFileBytes is the size of the largest file of rules, and of a ConfigMap.
+// MaxFileBytes is the size of the largest rules file, and of a ConfigMap.
 const MaxFileBytes = 1 << 20
 
 const maxReads = 100
 
 var errChanging = errors.New("another process keeps writing it")
 
-// ReadFile returns the text of a file of rules.
+// ReadFile returns the text of a rules file.
 func ReadFile(path string) ([]byte, error) {
 	f, _, err := files.Open(path)
 	if failed, ok := errors.AsType[*fs.PathError](err); ok {

@@ -14,7 +14,7 @@ import (
 
 const lastGoodVersion = 1
 
-// lastGood is the copy in state.dir of the file of rules, as it was when it could last be used. With it, a proxy that
+// lastGood is the copy in state.dir of the rules file, as it was when it could last be used. With it, a proxy that
 // restarts after a typo goes on as before. It may have keys and values of headers, so only its owner can read it.
 type lastGood struct {
 	Version int    `json:"version"`

@@ -25,7 +25,7 @@ func (p *Policy) Status() proxystatus.RuleSet {
 	return status
 }
 
-// File returns the absolute path of the file of rules, or "" if they are in the configuration.
+// File returns the absolute path of the rules file, or "" if they are in the configuration.
 func (p *Policy) File() string {
 	if file := p.set.Load().File; file != "" {
 		return absPathOrOriginal(file)

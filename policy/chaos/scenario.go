@@ -9,7 +9,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/settings/pattern"
 )
 
-// Scenario is a file of rules. Process, Traffic and Expect are used only by "ackproxy chaos test", which starts the
+// Scenario is a rules file. Process, Traffic and Expect are used only by "ackproxy chaos test", which starts the
 // consumer.
 type Scenario struct {
 	About   string  `yaml:"about" help:"what the scenario shows, in one sentence"`

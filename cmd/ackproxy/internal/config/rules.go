@@ -13,7 +13,7 @@ import (
 // Rules is the name of the built-in policy, and of the setting that adds it.
 const Rules = "rules"
 
-// RulesFrom returns the policy for a file of rules.
+// RulesFrom returns the policy for a rules file.
 func RulesFrom(path string) Policy {
 	settings, _ := json.Marshal(map[string]string{"file": path}) // cannot fail
 	return Policy{Name: Rules, Builtin: Rules, Config: settings}

@@ -79,7 +79,7 @@ type request struct {
 	undoCommand   string // a command
 }
 
-// store is where a file of rules is kept.
+// store is where a rules file is kept.
 type store interface {
 	fmt.Stringer
 	read(context.Context) ([]byte, error)

@@ -12,7 +12,7 @@ import (
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
-// Target says how commands reach the proxies of a finding, and their file of rules.
+// Target says how commands reach the proxies of a finding, and their rules file.
 type Target struct {
 	Program suggest.Program
 	Flags   []string
