@@ -202,7 +202,8 @@ func ParseSize(in string) (int64, error) {
 
 	n, err := strconv.ParseInt(m[1], 10, 64)
 	if err != nil || n > math.MaxInt64/unit {
-		return 0, InvalidValuef("at most 8388607 GiB", "the size %s is too large", in)
+		hint := fmt.Sprintf("at most %d GiB", math.MaxInt64/units["GiB"])
+		return 0, InvalidValuef(hint, "the size %s is too large", in)
 	}
 	return n * unit, nil
 }
