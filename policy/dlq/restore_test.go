@@ -40,6 +40,7 @@ func TestSpooledDeadLettersGetTheirPayloadBack(t *testing.T) {
 			t.Fatalf("got %q during the outage, want 4 spooled, 3 without payload", got)
 		}
 
+		r.policy.settleTimeout = testkit.Patience
 		r.policy.Close() // so that no attempt spans the end of the outage
 		produceFault.Remove()
 		wantComplete := int64(1)

@@ -72,7 +72,7 @@ func TestSlowBrokerStaysReachableUntilItDies(t *testing.T) {
 		if probes > maxProbes {
 			t.Errorf("got %d probes in ten minutes, want at most %d", probes, maxProbes)
 		}
-		// On the fake clock, the suspicion and probeWhileSlow can dial at the same instant.
+		// The suspicion and probeWhileSlow can both dial before either has its connection.
 		if dials := b.connections.Load(); dials > 2*probes {
 			t.Errorf("got %d dials for %d probes, want at most two for each", dials, probes)
 		}
