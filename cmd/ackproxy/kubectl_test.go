@@ -20,6 +20,9 @@ pod() {
     "initContainers":[{"name":"ackproxy","env":[{"name":"ACKPROXY_RULES","value":"/r/rules.yaml"}],
     "volumeMounts":[{"name":"r","mountPath":"/r"}]}]}}'
 }
+if [[ $* == *context=sso* ]]; then # a login helper's browser inherits standard error, and outlives kubectl
+  while kill -0 $PPID 2>/dev/null; do sleep 0.2; done >/dev/null &
+fi
 case "$*" in
   *namespace=empty*) ;;
   *context=guest*exec*) echo 'Error from server (Forbidden): pods "x" is forbidden: User "guest" cannot' >&2; exit 1 ;;
@@ -49,6 +52,7 @@ func TestKubectlPlugin(t *testing.T) {
 			args: "--context prod report -nshop",
 			call: "--context=prod --namespace=ackproxy exec deployment/ackproxy-live",
 		},
+		{args: "report --context sso -", output: "kubectl ackproxy --context sso "},
 		{args: "tail -n 5 --group --context", call: "tail -n 5 --group --context --from kafka:audit"},
 		{args: "explain -- -a/0/1", call: "explain --from kafka:audit -- -a/0/1"},
 		{args: "explain orders --key a", call: "exec pod/ackproxy-operator-"},

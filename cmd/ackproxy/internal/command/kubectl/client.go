@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/suggest"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
 )
@@ -67,9 +68,7 @@ func (i *invocation) kubectlCmd(ctx context.Context, namespace string, args ...s
 	if namespace != "" {
 		global = append(global, "--namespace="+namespace)
 	}
-	cmd := exec.CommandContext(ctx, "kubectl", append(global, args...)...)
-	cmd.WaitDelay = time.Second
-	return cmd
+	return exec.CommandContext(ctx, "kubectl", append(global, args...)...)
 }
 
 // suggestKubectlCommand returns a command for the user, in the chart's namespace.
@@ -92,7 +91,7 @@ func runKubectl(cmd *exec.Cmd, permission string) ([]byte, error) {
 	var messages bytes.Buffer
 	cmd.Stderr = io.MultiWriter(os.Stderr, &messages)
 
-	out, err := cmd.Output()
+	out, err := cli.SubprocessOutput(cmd)
 	if err != nil {
 		return nil, explainKubectlFailure(err, messages.String(), permission)
 	}

@@ -158,7 +158,7 @@ func (i *invocation) awaitExit(cmd *exec.Cmd, t execTarget) error {
 	cmd.Stderr = writer
 	result := make(chan error, 1)
 	go func() {
-		result <- cmd.Run()
+		result <- cli.RunSubprocess(cmd)
 		writer.Close()
 	}()
 
