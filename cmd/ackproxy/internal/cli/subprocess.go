@@ -3,6 +3,8 @@ package cli
 import (
 	"errors"
 	"io"
+	"math"
+	"os"
 	"os/exec"
 	"time"
 )
@@ -11,36 +13,34 @@ import (
 // can keep that pipe for hours, as the browser of kubectl's login helper does.
 const stderrWaitDelay = time.Second
 
-// RunSubprocess is like cmd.Run, but does not wait for processes that have inherited standard error. cmd.Stdout must be
-// a file or nil.
+// RunSubprocess is like cmd.Run, but does not wait for the processes that the subprocess leaves running. cmd.Stdout
+// must be a file or nil.
 func RunSubprocess(cmd *exec.Cmd) error {
 	cmd.WaitDelay = stderrWaitDelay
-	return ignoreWaitDelay(cmd.Run())
-}
-
-// SubprocessOutput is like cmd.Output, but does not wait for processes that have inherited standard error. Without an
-// error, the output is complete.
-func SubprocessOutput(cmd *exec.Cmd) ([]byte, error) {
-	cmd.WaitDelay = stderrWaitDelay
-	stdout, err := cmd.StdoutPipe()
-	if err != nil {
-		return nil, err
-	}
-	if err := cmd.Start(); err != nil {
-		return nil, err
-	}
-
-	output, readErr := io.ReadAll(stdout) // before Wait, whose delay could cut the output short
-	if err := ignoreWaitDelay(cmd.Wait()); err != nil {
-		return nil, err
-	}
-	return output, readErr
-}
-
-// ignoreWaitDelay drops exec.ErrWaitDelay, which only a subprocess that has succeeded returns.
-func ignoreWaitDelay(err error) error {
-	if errors.Is(err, exec.ErrWaitDelay) {
+	err := cmd.Run()
+	if errors.Is(err, exec.ErrWaitDelay) { // only a subprocess that has succeeded returns this error
 		return nil
 	}
 	return err
+}
+
+// SubprocessOutput is like RunSubprocess, and returns all that the subprocess has written to standard output.
+func SubprocessOutput(cmd *exec.Cmd) ([]byte, error) {
+	// A file is complete when the subprocess exits. A pipe that another process has inherited shows no end.
+	output, err := os.CreateTemp("", "ackproxy-output-*")
+	if err != nil {
+		return nil, err
+	}
+
+	// The file loses its name at once, so that Ctrl-C leaves nothing behind. Windows removes only a closed file.
+	if err := os.Remove(output.Name()); err != nil {
+		defer os.Remove(output.Name())
+	}
+	defer output.Close()
+
+	cmd.Stdout = output
+	if err := RunSubprocess(cmd); err != nil {
+		return nil, err
+	}
+	return io.ReadAll(io.NewSectionReader(output, 0, math.MaxInt64))
 }

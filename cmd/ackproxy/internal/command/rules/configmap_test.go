@@ -160,6 +160,27 @@ func TestLoginPromptIsShown(t *testing.T) {
 	}
 }
 
+func TestKubectlLeavesAProcessRunning(t *testing.T) {
+	t.Parallel()
+	// Like a login helper's browser or a wrapper's tunnel, the loop inherits kubectl's output, and outlives kubectl.
+	const wrapper = `#!/bin/sh
+while kill -0 $PPID 2>/dev/null; do sleep 0.2; done &
+exec "$KUBECONFIG/kubectl" "$@"
+`
+	wrapperDir := t.TempDir()
+	testkit.WriteProgram(t, filepath.Join(wrapperDir, "kubectl"), []byte(wrapper))
+
+	c := newMockCluster(t)
+	cmd := c.command("pause", "payouts", "--configmap", "shop/rules")
+	cmd.Env = append(cmd.Env, "PATH="+wrapperDir+":/usr/bin:/bin")
+	if output, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("pause: got %v, want success:\n%s", err, output)
+	}
+	if got := textOf(t, filepath.Join(c.dir, rulesKey)); !strings.Contains(got, "pause:payouts") {
+		t.Errorf("the ConfigMap has %q, want the pause", got)
+	}
+}
+
 func TestManyPodsAreAnnotatedInParallel(t *testing.T) {
 	t.Parallel()
 	const pods = 350
