@@ -26,6 +26,9 @@ fi
 case "$*" in
   *namespace=empty*) ;;
   *context=guest*exec*) echo 'Error from server (Forbidden): pods "x" is forbidden: User "guest" cannot' >&2; exit 1 ;;
+  *context=expired*podtemplates*) printf '{"template":{"spec":{"larger than a pipe":"%200000s"}}}' '' ;;
+  *context=expired*create*) exit 1 ;; # before it reads the manifest
+  *'create --filename=-') grep -q '"kind":"Pod"' ;;
   *'get deployments'*) echo '{"spec":{"replicas":1,"template":{"spec":'$(spec live)'}}}' ;;
   *'get podtemplates'*) echo '{"template":{"spec":'$(spec operator)'}}' ;;
   *'get pods ackproxy-operator'*) echo '{"status":{"phase":"Running"}}' ;;
@@ -79,6 +82,7 @@ func TestKubectlPlugin(t *testing.T) {
 		{args: "reprot", status: 2, output: `"kubectl ackproxy report"`},
 		{args: "status --chart-namespace empty", status: 125, output: "live.enabled"},
 		{args: "dlq redrive --chart-namespace empty", status: 125, output: "operator.enabled"},
+		{args: "dlq redrive --context expired", status: 125, output: "could not create pods"},
 		{args: "status --context guest", status: 125, output: "create pods/exec"},
 	} {
 		t.Run(c.args, func(t *testing.T) {

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"errors"
+	"fmt"
 	"io"
 	"math"
 	"os"
@@ -25,22 +26,31 @@ func RunSubprocess(cmd *exec.Cmd) error {
 }
 
 // SubprocessOutput is like RunSubprocess, and returns all that the subprocess has written to standard output.
-func SubprocessOutput(cmd *exec.Cmd) ([]byte, error) {
+func SubprocessOutput(cmd *exec.Cmd) (output []byte, err error) {
 	// A file is complete when the subprocess exits. A pipe that another process has inherited shows no end.
-	output, err := os.CreateTemp("", "ackproxy-output-*")
+	err = WithTempFile(func(stdout *os.File) error {
+		cmd.Stdout = stdout
+		if err := RunSubprocess(cmd); err != nil {
+			return err
+		}
+		output, err = io.ReadAll(io.NewSectionReader(stdout, 0, math.MaxInt64))
+		return err
+	})
+	return output, err
+}
+
+// WithTempFile calls use with an empty, private file, which can be the standard input or output of a subprocess.
+func WithTempFile(use func(*os.File) error) error {
+	file, err := os.CreateTemp("", "ackproxy-*")
 	if err != nil {
-		return nil, err
+		return fmt.Errorf("%w (set TMPDIR to a writable directory)", err)
 	}
 
 	// The file loses its name at once, so that Ctrl-C leaves nothing behind. Windows removes only a closed file.
-	if err := os.Remove(output.Name()); err != nil {
-		defer os.Remove(output.Name())
+	if err := os.Remove(file.Name()); err != nil {
+		defer os.Remove(file.Name())
 	}
-	defer output.Close()
+	defer file.Close()
 
-	cmd.Stdout = output
-	if err := RunSubprocess(cmd); err != nil {
-		return nil, err
-	}
-	return io.ReadAll(io.NewSectionReader(output, 0, math.MaxInt64))
+	return use(file)
 }

@@ -1,7 +1,6 @@
 package kubectl
 
 import (
-	"bytes"
 	"context"
 	"crypto/rand"
 	"encoding/json"
@@ -65,9 +64,7 @@ func (i *invocation) withOperatorPod(ctx context.Context, use func(execTarget) e
 		return err
 	}
 
-	create := i.kubectlCmd(ctx, i.chartNamespace, "create", "--filename=-")
-	create.Stdin = bytes.NewReader(manifest)
-	_, err = runKubectl(create, i.describeInChartNamespace("create pods"))
+	err = i.createPod(ctx, manifest)
 	if !errors.Is(err, errForbidden) {
 		defer i.deletePod(name)
 	}
@@ -85,6 +82,21 @@ func (i *invocation) withOperatorPod(ctx context.Context, use func(execTarget) e
 			"the command was stopped (check the chart's operator.deadlineSeconds and operator.resources)")
 	}
 	return err
+}
+
+// createPod passes the manifest in a file. With a pipe, a kubectl that exits early would raise SIGPIPE in this process,
+// and that signal counts as an interrupt.
+func (i *invocation) createPod(ctx context.Context, manifest []byte) error {
+	return cli.WithTempFile(func(stdin *os.File) error {
+		if _, err := stdin.WriteAt(manifest, 0); err != nil { // unlike Write, it leaves the offset at the start
+			return err
+		}
+
+		create := i.kubectlCmd(ctx, i.chartNamespace, "create", "--filename=-")
+		create.Stdin = stdin
+		_, err := runKubectl(create, i.describeInChartNamespace("create pods"))
+		return err
+	})
 }
 
 func (i *invocation) deletePod(name string) {
