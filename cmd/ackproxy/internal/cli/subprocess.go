@@ -1,10 +1,12 @@
 package cli
 
 import (
+	"bufio"
+	"bytes"
+	"cmp"
+	"crypto/rand"
 	"errors"
-	"fmt"
 	"io"
-	"math"
 	"os"
 	"os/exec"
 	"time"
@@ -15,7 +17,7 @@ import (
 const stderrWaitDelay = time.Second
 
 // RunSubprocess is like cmd.Run, but does not wait for the processes that the subprocess leaves running. cmd.Stdout
-// must be a file or nil.
+// must be an *os.File or nil.
 func RunSubprocess(cmd *exec.Cmd) error {
 	cmd.WaitDelay = stderrWaitDelay
 	err := cmd.Run()
@@ -26,31 +28,40 @@ func RunSubprocess(cmd *exec.Cmd) error {
 }
 
 // SubprocessOutput is like RunSubprocess, and returns all that the subprocess has written to standard output.
-func SubprocessOutput(cmd *exec.Cmd) (output []byte, err error) {
-	// A file is complete when the subprocess exits. A pipe that another process has inherited shows no end.
-	err = WithTempFile(func(stdout *os.File) error {
-		cmd.Stdout = stdout
-		if err := RunSubprocess(cmd); err != nil {
-			return err
-		}
-		output, err = io.ReadAll(io.NewSectionReader(stdout, 0, math.MaxInt64))
-		return err
-	})
-	return output, err
+//
+// A pipe that another process has inherited shows no end, so a random marker follows the output. A temporary file would
+// be simpler, but AppArmor can deny an inherited file to a kubectl that is installed as a snap.
+func SubprocessOutput(cmd *exec.Cmd) ([]byte, error) {
+	reader, writer, err := os.Pipe()
+	if err != nil {
+		return nil, err
+	}
+	defer reader.Close()
+
+	cmd.Stdout = writer
+	endMarker := []byte(rand.Text() + "\n")
+	result := make(chan error, 1)
+	go func() {
+		defer writer.Close()
+		runErr := RunSubprocess(cmd)
+		_, markerErr := writer.Write(endMarker)
+		result <- cmp.Or(runErr, markerErr)
+	}()
+
+	output, readErr := readUntilMarker(reader, endMarker)
+	return output, cmp.Or(<-result, readErr)
 }
 
-// WithTempFile calls use with an empty, private file, which can be the standard input or output of a subprocess.
-func WithTempFile(use func(*os.File) error) error {
-	file, err := os.CreateTemp("", "ackproxy-*")
-	if err != nil {
-		return fmt.Errorf("%w (set TMPDIR to a writable directory)", err)
+// readUntilMarker returns what comes before the marker, which must end with a newline.
+func readUntilMarker(reader io.Reader, marker []byte) ([]byte, error) {
+	lines := bufio.NewReader(reader)
+	var text []byte
+	for !bytes.HasSuffix(text, marker) {
+		line, err := lines.ReadBytes('\n')
+		if err != nil {
+			return nil, err
+		}
+		text = append(text, line...)
 	}
-
-	// The file loses its name at once, so that Ctrl-C leaves nothing behind. Windows removes only a closed file.
-	if err := os.Remove(file.Name()); err != nil {
-		defer os.Remove(file.Name())
-	}
-	defer file.Close()
-
-	return use(file)
+	return bytes.TrimSuffix(text, marker), nil
 }

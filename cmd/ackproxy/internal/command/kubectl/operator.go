@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"os/signal"
 	"strings"
@@ -84,19 +85,26 @@ func (i *invocation) withOperatorPod(ctx context.Context, use func(execTarget) e
 	return err
 }
 
-// createPod passes the manifest in a file. With a pipe, a kubectl that exits early would raise SIGPIPE in this process,
-// and that signal counts as an interrupt.
+// createPod keeps kubectl's standard input open until the whole manifest is written. Otherwise, a kubectl that exits
+// early would raise SIGPIPE in this process, and that signal counts as an interrupt.
 func (i *invocation) createPod(ctx context.Context, manifest []byte) error {
-	return cli.WithTempFile(func(stdin *os.File) error {
-		if _, err := stdin.WriteAt(manifest, 0); err != nil { // unlike Write, it leaves the offset at the start
-			return err
-		}
-
-		create := i.kubectlCmd(ctx, i.chartNamespace, "create", "--filename=-")
-		create.Stdin = stdin
-		_, err := runKubectl(create, i.describeInChartNamespace("create pods"))
+	reader, writer, err := os.Pipe()
+	if err != nil {
 		return err
-	})
+	}
+	defer reader.Close()
+
+	go func() {
+		defer writer.Close()
+		_, _ = writer.Write(manifest) // kubectl refuses an incomplete manifest
+	}()
+
+	create := i.kubectlCmd(ctx, i.chartNamespace, "create", "--filename=-")
+	create.Stdin = reader
+	_, err = runKubectl(create, i.describeInChartNamespace("create pods"))
+
+	_, _ = io.Copy(io.Discard, reader) // what kubectl has not read
+	return err
 }
 
 func (i *invocation) deletePod(name string) {

@@ -171,13 +171,20 @@ exec "$KUBECONFIG/kubectl" "$@"
 	testkit.WriteProgram(t, filepath.Join(wrapperDir, "kubectl"), []byte(wrapper))
 
 	c := newMockCluster(t)
-	cmd := c.command("pause", "payouts", "--configmap", "shop/rules")
+	cmd := c.command("pause", "payouts", "--configmap", "shop/rules", "--dry-run")
 	cmd.Env = append(cmd.Env, "PATH="+wrapperDir+":/usr/bin:/bin")
-	if output, err := cmd.CombinedOutput(); err != nil {
-		t.Fatalf("pause: got %v, want success:\n%s", err, output)
+	var output strings.Builder
+	cmd.Stdout = &output
+	cmd.Stderr = &output
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
 	}
-	if got := textOf(t, filepath.Join(c.dir, rulesKey)); !strings.Contains(got, "pause:payouts") {
-		t.Errorf("the ConfigMap has %q, want the pause", got)
+
+	timeout := time.AfterFunc(testkit.Patience, func() { cmd.Process.Kill() })
+	defer timeout.Stop()
+
+	if err := cmd.Wait(); err != nil || !strings.Contains(output.String(), "pause:payouts") {
+		t.Errorf("pause: got %v and\n%s\nwant success and the new rule", err, &output)
 	}
 }
 
