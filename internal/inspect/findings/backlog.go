@@ -32,7 +32,7 @@ type backlog struct {
 	now                                micros.Time // the log is complete up to this time, if isFullyLogged
 	isFullyLogged                      bool        // the log has the work of the whole group, up to now
 
-	arrivalRate, finishRate float64       // records a second, lately
+	arrivalRate, finishRate float64       // recent rates, in records per second
 	measuredFor             time.Duration // how far back the rates go at most; 0 if they are unknown
 	lagRose                 bool          // between the two broker snapshots
 	hasRepeats              bool          // records were redelivered without a Release
@@ -157,7 +157,7 @@ func measureBacklogRates(v *ledger.View, b *backlog, work *ledger.Work, row *Top
 	}
 }
 
-// arrivalRateAt returns the records a second that arrived between an age and the one before it.
+// arrivalRateAt returns the records per second that arrived between an age and the one before it.
 func (b *backlog) arrivalRateAt(ageIndex int) (recordsPerSecond float64) {
 	records := b.arrivedWithin[ageIndex]
 	length := sharelag.Ages[ageIndex]
