@@ -45,18 +45,36 @@ func newShell(t *testing.T, home string) func(commands string, want ...string) s
 	}
 }
 
-// TestFirstDay follows docs/tls.md on brokers with SASL_SSL that deny by default. Each role has only its printed ACLs.
+// TestFirstDay follows docs/tls.md on brokers with SASL_SSL. Each role has only its printed ACLs, and the users that
+// were there before keep their access.
 func TestFirstDay(t *testing.T) {
 	testenv.BeforeRelease(t, "a JVM for each ACL")
+	followFirstDay(t, existingACLs{deniesByDefault: true, protectsOrders: true})
+}
+
+func TestFirstDayOnOpenCluster(t *testing.T) {
+	testenv.BeforeRelease(t, "a cluster of its own")
+	followFirstDay(t, existingACLs{})
+}
+
+func TestFirstDayOnPartlyOpenCluster(t *testing.T) {
+	followFirstDay(t, existingACLs{protectsOrders: true})
+}
+
+type existingACLs struct{ deniesByDefault, protectsOrders bool }
+
+func followFirstDay(t *testing.T, existing existingACLs) {
 	options := secured
-	options.Users += ",admin,shop,reader,operator"
+	options.Users += ",admin,shop,reader,shop-operator"
+	// The comment gives each test a cluster of its own.
+	options.Properties = fmt.Sprintf("allow.everyone.if.no.acl.found=%t\n# %s", !existing.deniesByDefault, t.Name())
 	c := sharedCluster(t, options)
 	f := newDLQFixture(t, c)
 	f.ctx = t.Context()
 	home := dir(t)
 	shell := newShell(t, home)
 	trust := f.trustStore("JKS")
-	for file, user := range map[string]string{"admin": "admin", "client": "shop", "reader": "reader", "operator": "operator"} {
+	for file, user := range map[string]string{"admin": "admin", "client": "shop", "reader": "reader", "operator": "shop-operator"} {
 		text := fmt.Sprintf("bootstrap.servers=%s\nsecurity.protocol=SASL_SSL\nsasl.mechanism=SCRAM-SHA-256\n"+
 			"sasl.jaas.config=%s required username=%q password=%q;\n", c.At(kafka.SASLS), scramModule, user, kafka.Password(user))
 		f.must(os.WriteFile(filepath.Join(home, file+".properties"), []byte(text+trust), 0o600))
@@ -64,9 +82,17 @@ func TestFirstDay(t *testing.T) {
 	allow := func(user string) *kadm.ACLBuilder {
 		return kadm.NewACLs().Allow("User:" + user).AllowHosts().ResourcePatternType(kadm.ACLPatternLiteral)
 	}
-	f.must(c.Allow(f.ctx, allow("admin").Clusters().Operations(kadm.OpAll),
-		allow(alice).Topics("orders").Groups("billing").Operations(kadm.OpRead)))
-	f.must(c.ShareGroup(f.ctx, "billing", map[string]string{"share.record.lock.duration.ms": "60000"}))
+	if existing.protectsOrders {
+		f.must(c.Allow(f.ctx, allow(alice).Topics("orders").Operations(kadm.OpRead)))
+	}
+	if existing.deniesByDefault {
+		f.must(c.Allow(f.ctx, allow("admin").Clusters().Operations(kadm.OpAll),
+			allow(alice).Groups("billing").Operations(kadm.OpRead),
+			allow(bob).Topics("payroll").Groups("salaries").Operations(kadm.OpRead)))
+	}
+	for _, group := range []string{"billing", "salaries"} {
+		f.must(c.ShareGroup(f.ctx, group, map[string]string{"share.record.lock.duration.ms": "60000"}))
+	}
 	for _, topic := range []string{"orders", "payroll", "dlq.payroll"} {
 		f.create(topic)
 		f.must(c.Produce(f.ctx, topic, 1, 2))
@@ -75,7 +101,7 @@ func TestFirstDay(t *testing.T) {
 	page, err := os.ReadFile("../docs/tls.md")
 	f.must(err)
 	fromPage := func(start string) string {
-		command := regexp.MustCompile(`(?m)^` + start + `.*`).Find(page)
+		command := regexp.MustCompile(`(?m)^` + start + `(.*\\\n)*.*`).Find(page)
 		if command == nil {
 			t.Fatalf("want a command %q in the guide", start)
 		}
@@ -89,7 +115,10 @@ func TestFirstDay(t *testing.T) {
 	}
 
 	shell(fromPage("ackproxy init"), "security.protocol=SASL_PLAINTEXT")
-	shell(fromPage("ackproxy acls"))
+	shell(fromPage("ackproxy acls --role proxy"))
+	shell(fromPage("ackproxy acls --role operator"))
+	shell("ackproxy acls --role reader --principal reader --topic orders --group billing " +
+		"--user-config reader.properties --command-config admin.properties >> acls.sh")
 	shell(fromPage("bash -e acls.sh") + " > /dev/null")
 	withoutAdvice(fromPage("ackproxy validate"))
 
@@ -104,12 +133,8 @@ func TestFirstDay(t *testing.T) {
 	_, err = consumer.Settle(f.ctx, 2)
 	f.must(err)
 	f.read("dlq.orders", 2)
-	shell(fromPage("ackproxy dlq show"), "orders-0")
+	shell(strings.ReplaceAll(fromPage("ackproxy dlq show"), "ackproxy-trial", "orders"), "orders-0")
 
-	for _, role := range []string{"reader", "operator"} {
-		shell("ackproxy acls --topic orders --group billing --command-config admin.properties --role " + role +
-			" --principal " + role + " | bash -e > /dev/null")
-	}
 	const reader = " --command-config reader.properties --from kafka:ackproxy.audit"
 	const operator = " --command-config operator.properties --topic dlq.orders"
 	testkit.Within(t, time.Minute, "the dead letter in the audit topic", func() bool {
@@ -127,10 +152,22 @@ func TestFirstDay(t *testing.T) {
 		t.Errorf("want no missing right in the proxy's log, got\n%s", log)
 	}
 
-	for _, denied := range []string{
-		"client.properties --topic payroll", "client.properties --topic dlq.payroll", "client.properties --topic ackproxy.audit",
-		"reader.properties --topic orders", "reader.properties --topic dlq.orders",
-	} {
+	otherTeam := deadletter.Consumer{Bootstrap: c.Bootstrap(), Group: "salaries", Topic: "payroll",
+		Opts: []kgo.Opt{as(bob)}, Carrier: deadletter.OnShareAcknowledge}
+	_, err = otherTeam.Settle(f.ctx, 2)
+	f.must(err)
+	shell("kafka-acls.sh --command-config admin.properties --add --allow-principal User:bob --topic later " +
+		"--bootstrap-server " + c.At(kafka.SASLS))
+
+	var denials []string
+	if existing.protectsOrders {
+		denials = append(denials, "reader.properties --topic orders")
+	}
+	if existing.deniesByDefault {
+		denials = append(denials, "client.properties --topic payroll", "client.properties --topic dlq.payroll",
+			"client.properties --topic ackproxy.audit", "reader.properties --topic dlq.orders")
+	}
+	for _, denied := range denials {
 		shell("! ackproxy dlq show --command-config "+denied, "TOPIC_AUTHORIZATION_FAILED")
 	}
 }

@@ -9,8 +9,15 @@ import (
 
 func TestPermissionsPage(t *testing.T) {
 	t.Parallel()
-	const page, begin, end = "docs/reference/permissions.md", "<!-- make docs -->\n", "\n<!-- end -->"
-	before, rest, _ := strings.Cut(readFromRoot(t, page), begin)
-	_, after, _ := strings.Cut(rest, end)
-	compareDocument(t, "../../"+page, before+begin+setup.RoleTables()+end+after)
+	const page, end = "docs/reference/permissions.md", "\n<!-- end -->"
+	text := readFromRoot(t, page)
+	for begin, generated := range map[string]string{
+		"<!-- make docs -->\n":            setup.RoleTables(),
+		"<!-- make docs: KafkaUser -->\n": setup.KafkaUserExample(),
+	} {
+		before, rest, _ := strings.Cut(text, begin)
+		_, after, _ := strings.Cut(rest, end)
+		text = before + begin + generated + end + after
+	}
+	compareDocument(t, "../../"+page, text)
 }

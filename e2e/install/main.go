@@ -23,6 +23,9 @@ func main() {
 		}
 		log.Printf("Kafka %s: %s", v, dir)
 	}
+	if _, err := kafka.ShareGroupsTool(ctx); err != nil { // downloads all of Kafka's tools
+		log.Fatal(err)
+	}
 	if err := client.Install(ctx); err != nil {
 		log.Fatal(err)
 	}

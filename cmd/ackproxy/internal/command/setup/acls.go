@@ -1,8 +1,7 @@
-// Package setup has the commands "ackproxy init" and "ackproxy acls". Neither connects to Kafka.
+// Package setup has the commands "ackproxy init" and "ackproxy acls". Neither changes anything in Kafka.
 package setup
 
 import (
-	"cmp"
 	"fmt"
 	"regexp"
 	"slices"
@@ -13,11 +12,13 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/suggest"
 	"github.com/ackproxy/ackproxy/internal/auditformat/audittopic"
-	"github.com/ackproxy/ackproxy/internal/kafka/kafkaclient/clientprops"
-	"github.com/ackproxy/ackproxy/internal/util/files"
 )
 
 const defaultAuditTopic = "ackproxy.audit"
+
+const lockoutWarning = `warning: these commands can lock other users out. With allow.everyone.if.no.acl.found=true, the default
+on Amazon MSK, the first ACL on a resource denies it to everyone else, also to applications and administrators.
+Add --user-config with the principal's properties file to get only the commands that are safe.`
 
 var (
 	topicPattern  = regexp.MustCompile(`^([\w.-]{1,249}\*?|\*)$`)
@@ -28,13 +29,14 @@ type aclOptions struct {
 	scope
 	role, principal          string
 	brokers, adminProperties string
+	userProperties           string
 }
 
 // NewACLs returns the command "acls".
 func NewACLs() *cobra.Command {
 	var o aclOptions
 	cmd := &cobra.Command{
-		Use:   "acls --role ROLE --principal USER --topic TOPIC --group GROUP",
+		Use:   "acls --role ROLE --principal USER --topic TOPIC --group GROUP --user-config FILE",
 		Short: "Print the kafka-acls.sh commands for one of ackproxy's roles",
 		Long: `Print the kafka-acls.sh commands that give a principal one role for its topics and share groups.
 The command changes nothing: review its output, and run it as an administrator.
@@ -45,14 +47,20 @@ The command changes nothing: review its output, and run it as an administrator.
 
 A name that ends with * is a prefix. For several roles, run the command once for each.
 
+With allow.everyone.if.no.acl.found=true, the default on Amazon MSK, the first ACL on a resource
+locks all other users out. So add --user-config: the command then connects as the principal, and
+prints commands only for the resources on which the brokers deny it something.
+
 Without --write-history, a proxy cannot record that a record was accepted after its dead letter was
 written, so a redrive replays that record. With it, the proxy's user can suppress any team's replays.
 
 Exit codes:
   0  the commands were printed
+  1  the brokers could not be asked, and no command was printed
   2  the command line is wrong`,
-		Example: `  ackproxy acls --role proxy --principal shop --topic orders --group billing --command-config admin.properties
-  ackproxy acls --role reader --principal monitor --topic '*' --group '*' --bootstrap-server kafka:9092`,
+		Example: `  ackproxy acls --role proxy --principal shop --topic orders --group billing \
+    --user-config client.properties --command-config admin.properties
+  ackproxy acls --role reader --principal monitor --topic '*' --group '*' --user-config client.properties`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return o.run(cmd) },
 	}
@@ -65,8 +73,10 @@ Exit codes:
 	f.StringVar(&o.auditTopic, "audit-topic", defaultAuditTopic, "name of the audit `TOPIC`")
 	f.BoolVar(&o.writesHistory, "write-history", false, "let a proxy write to the shared history of replays")
 	f.StringVar(&o.brokers, "bootstrap-server", "",
-		"brokers for kafka-acls.sh, as `ADDR,ADDR` (default: the brokers in the file)")
+		"brokers for kafka-acls.sh and --user-config, as `ADDR,ADDR` (default: the brokers in the files)")
 	f.StringVar(&o.adminProperties, "command-config", "", "an administrator's properties `FILE`, for kafka-acls.sh")
+	f.StringVar(&o.userProperties, "user-config", "",
+		"the principal's own properties `FILE`; asks the brokers, and omits ACLs that would lock other users out")
 	return cmd
 }
 
@@ -129,8 +139,34 @@ func (o *aclOptions) run(cmd *cobra.Command) error {
 		}
 	}
 
+	grants := o.grantsForRole(o.role)
+	switch {
+	case !cmd.Flags().Changed("user-config"):
+		cmd.PrintErrln(lockoutWarning)
+		fmt.Fprintln(cmd.OutOrStdout(), "# "+strings.ReplaceAll(lockoutWarning, "\n", "\n# "))
+	case o.userProperties == "": // as from an unset variable
+		return cli.UsageErrorf("--user-config is empty (name the principal's properties file)")
+	default:
+		open, err := o.findOpenResources(cmd, grants)
+		if err != nil {
+			return err
+		}
+		o.explainOpenResources(cmd, open)
+		grants = withoutResources(grants, open)
+	}
+
+	o.printCommands(cmd, grants)
+	return nil
+}
+
+func (o *aclOptions) printCommands(cmd *cobra.Command, grants []grant) {
+	if len(grants) == 0 {
+		fmt.Fprintln(cmd.OutOrStdout(), "# There is nothing to grant.")
+		return
+	}
+
 	common := append(o.connectionFlags(cmd), "--add", "--allow-principal", o.principal)
-	for _, g := range o.grantsForRole(o.role) {
+	for _, g := range grants {
 		fmt.Fprintln(cmd.OutOrStdout(), "# "+g.purpose)
 		for _, flags := range g.flagsByPatternType() {
 			fmt.Fprintln(cmd.OutOrStdout(), suggest.Program("kafka-acls.sh").Command(slices.Concat(common, flags)...))
@@ -141,12 +177,10 @@ func (o *aclOptions) run(cmd *cobra.Command) error {
 		fmt.Fprintln(cmd.OutOrStdout(),
 			"# Without --write-history, a redrive also replays records that were accepted later.")
 	}
-	return nil
 }
 
 func (o *aclOptions) connectionFlags(cmd *cobra.Command) []string {
-	properties, _ := files.Read(o.adminProperties) // the file may exist only where the commands will run
-	brokers := cmp.Or(o.brokers, strings.Join(clientprops.Bootstrap(properties), ","))
+	brokers := o.scriptBrokers()
 	if brokers == "" {
 		brokers = "HOST:PORT"
 		cmd.PrintErrln("warning: the brokers are not known (replace HOST:PORT, or add --bootstrap-server)")

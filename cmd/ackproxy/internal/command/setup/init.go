@@ -108,7 +108,8 @@ func runInit(cmd *cobra.Command, names scope) error {
 		fmt.Fprintf(cmd.OutOrStdout(), "Wrote %s and %s.\n", configFile, rulesFile)
 	}
 
-	printNextSteps(cmd.OutOrStdout(), listen, cluster, names)
+	properties, _ := cmd.Flags().GetString(config.CommandConfigFlag)
+	printNextSteps(cmd.OutOrStdout(), listen, properties, cluster, names)
 	return nil
 }
 

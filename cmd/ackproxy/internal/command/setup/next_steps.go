@@ -10,14 +10,14 @@ import (
 	"github.com/ackproxy/ackproxy/internal/kafka/kafkaclient"
 )
 
-func printNextSteps(w io.Writer, listen string, cluster kafkaclient.Cluster, names scope) {
+func printNextSteps(w io.Writer, listen, properties string, cluster kafkaclient.Cluster, names scope) {
 	step := func(title string, lines ...string) {
 		fmt.Fprintf(w, "\n%s\n  %s\n", title, strings.Join(lines, "\n  "))
 	}
 
-	if kafkaclient.HasCredentials(cluster) {
+	if kafkaclient.HasCredentials(cluster) && !usesIAM(cluster) {
 		step("If the cluster has ACLs, print the proxy's ACLs for an administrator. A replay needs --role operator:",
-			aclsCommand(cluster, names))
+			aclsCommand(properties, cluster, names))
 	}
 	step("Check the connection, and start the proxy:",
 		suggest.Command("validate", "-c", configFile, "--online"),
@@ -50,16 +50,24 @@ func isSingleLiteralName(names []string) bool {
 
 // aclsCommand has placeholders in capitals for what is not known. Only the brokers know the principal
 // of a certificate or a token.
-func aclsCommand(cluster kafkaclient.Cluster, names scope) string {
+func aclsCommand(properties string, cluster kafkaclient.Cluster, names scope) string {
 	user := "NAME"
 	if cluster.SASL != nil && cluster.SASL.Username != "" {
 		user = cluster.SASL.Username
+	}
+
+	// The flag would also send the administrator to this listener.
+	var brokers []string
+	if brokersInFile(properties) == "" {
+		brokers = suggest.Flag("--bootstrap-server", strings.Join(cluster.Bootstrap, ","))
 	}
 	return suggest.Command(slices.Concat(
 		[]string{"acls", "--role", roleProxy, "--principal", "User:" + user},
 		repeatFlag("topic", names.topics),
 		repeatFlag("group", names.groups),
-		[]string{"--bootstrap-server", strings.Join(cluster.Bootstrap, ","), "--command-config", "admin.properties"},
+		brokers,
+		suggest.Flag("--user-config", properties),
+		[]string{"--command-config", "admin.properties"},
 	)...)
 }
 

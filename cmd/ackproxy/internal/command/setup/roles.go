@@ -97,3 +97,37 @@ func RoleTables() string {
 
 	return page.String()
 }
+
+// KafkaUserExample returns the proxy role as a KafkaUser of Strimzi, in Markdown for the manual.
+func KafkaUserExample() string {
+	example := scope{
+		topics:     []string{"orders"},
+		groups:     []string{"billing"},
+		dlqTopics:  []string{"dlq.orders"},
+		auditTopic: defaultAuditTopic,
+	}
+
+	var user strings.Builder
+	user.WriteString(`apiVersion: kafka.strimzi.io/v1
+kind: KafkaUser
+metadata:
+  name: ackproxy-proxy
+  labels: {strimzi.io/cluster: my-cluster}
+spec:
+  authentication: {type: scram-sha-512}
+  authorization:
+    type: simple
+    acls:
+`)
+	for _, g := range example.grantsForRole(roleProxy) {
+		operations := strings.ReplaceAll(g.operations, " ", ", ")
+		for _, r := range g.resources() {
+			fields := "type: " + r.resourceType
+			if r.name != "" {
+				fields += ", name: " + r.name
+			}
+			fmt.Fprintf(&user, "      - {resource: {%s}, operations: [%s]}\n", fields, operations)
+		}
+	}
+	return "\n```yaml\n" + user.String() + "```\n"
+}

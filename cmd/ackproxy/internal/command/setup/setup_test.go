@@ -35,7 +35,7 @@ func TestInitWritesAValidConfiguration(t *testing.T) {
 		"--bootstrap-server=a:1,[::1]:2":     "bootstrap.servers=127.0.0.1:19092",
 		"--bootstrap-server=localhost:19092": "bootstrap.servers=127.0.0.1:18092",
 		"--bootstrap-server=SSL://a:1":       "security.protocol=PLAINTEXT",
-		"--command-config=" + properties:     "--principal User:shop --topic orders",
+		"--command-config=" + properties:     "--principal User:shop --topic orders --group GROUP --user-config ",
 	} {
 		t.Chdir(t.TempDir())
 		writeFile(t, properties, "bootstrap.servers=a:1\nsecurity.protocol=SASL_SSL\n"+
@@ -96,5 +96,34 @@ func TestACLsFlags(t *testing.T) {
 		"--group=":          "empty",
 	} {
 		wantResult(t, 2, want, append(valid, flag)...)
+	}
+}
+
+func TestOfflineACLsNameTheDanger(t *testing.T) {
+	result := clitest.RunWithStdin("", strings.Fields("acls --role=proxy --principal=a --topic=t --group=g")...)
+	if !strings.HasPrefix(result.Out, "# warning: these commands can lock") || !strings.Contains(result.Err, "--user-config") {
+		t.Errorf("got %+v, want a warning at the top of the script, and the flag on standard error", result)
+	}
+}
+
+func TestUndoHasALineForEachACL(t *testing.T) {
+	script := t.TempDir() + "/acls.sh"
+	writeFile(t, script, wantResult(t, 0, "", "acls", "--role=proxy", "--principal=CN=a b", "--topic=shop.*",
+		"--group=-a $(b)", "--bootstrap-server=a:1", "--command-config=admin"))
+
+	undo, err := exec.Command("../../../../../deploy/undo-acls.sh", script, "super").Output()
+	if lines := strings.Count(string(undo), "\n"); err != nil || lines != 15 {
+		t.Fatalf("got %v and %d lines, want the role's 15 ACLs:\n%s", err, lines, undo)
+	}
+	out, _ := exec.Command("bash", "-ec", "kafka-acls.sh() { printf '<%s>' \"$@\"; }\n"+string(undo)).CombinedOutput()
+	const common = "<--command-config=super><--remove><--force><--bootstrap-server=a:1><--allow-principal=User:CN=a b>"
+	for _, want := range []string{
+		common + "<--operation=Describe><--group=-a $(b)>",
+		common + "<--resource-pattern-type=prefixed><--operation=Read><--topic=shop.>",
+		common + "<--operation=DescribeConfigs><--cluster>",
+	} {
+		if !strings.Contains(string(out), want) {
+			t.Errorf("got %s, want %s", out, want)
+		}
 	}
 }
