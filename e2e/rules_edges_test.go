@@ -205,6 +205,13 @@ func (r *rulesRig) runFromManual(group, words, at string) string {
 	}
 	command := regexp.MustCompile(`2027\S+`).ReplaceAllString(string(line[1]), at)
 	command = strings.NewReplacer("localhost:9092", r.cluster.Bootstrap(), "payouts", group, "orders", r.topic).Replace(command)
+	if strings.Contains(command, "--dry-run") {
+		r.runShareGroupsTool(command)
+	}
+	return r.runShareGroupsTool(strings.Replace(command, "--dry-run", "--execute", 1))
+}
+
+func (r *rulesRig) runShareGroupsTool(command string) string {
 	tool, err := kafka.ShareGroupsTool(r.Context(), strings.Fields(command)...)
 	noError(r, err)
 	out, err := tool.CombinedOutput()

@@ -9,7 +9,7 @@ import (
 // Without a rules file, the command that report prints in an incident needs a restart.
 func TestEachFirstSetupHasARulesFile(t *testing.T) {
 	t.Parallel()
-	firstRun := regexp.MustCompile(`(?ms)\A.*?^(ackproxy run |helm upgrade |docker run ).*?^` + "```")
+	firstRun := regexp.MustCompile(`(?ms)\A.*?^(ackproxy run |helm install |docker run ).*?^` + "```")
 	for page, want := range map[string]string{
 		"README.md":            "--rules",
 		"docs/sidecar.md":      "--rules",

@@ -21,7 +21,8 @@ func TestDocs(t *testing.T) {
 	}
 	// kubectl refuses a second restart within the same second of the clock
 	commands := "set -eux\nkubectl() { [ \"$2\" != restart ] || sleep 1; case $1 in ackproxy|exec|port-forward) ;; *) command kubectl \"$@\" ;; esac; }\n"
-	commands += "kubectl apply -f examples/kubernetes/orders.yaml\n"
+	// The trial stands in for the application, which the guide expects in the namespace default.
+	commands += "sed 's/, namespace: ackproxy-trial//' examples/kubernetes/orders.yaml | tee app.yaml | kubectl apply -f -\n"
 	blocks := regexp.MustCompile("(?ms)^```sh\n(.*?)^```$").FindAllStringSubmatch(string(text), -1)
 	if len(blocks) < 8 {
 		t.Fatalf("%d blocks of commands", len(blocks))
@@ -53,7 +54,7 @@ func TestDocs(t *testing.T) {
 		}
 	}
 	t.Cleanup(func() {
-		run(t, "", "kubectl delete --ignore-not-found -f examples/kubernetes/orders.yaml")
+		run(t, "", "kubectl delete --ignore-not-found -f", dir+"/app.yaml")
 		run(t, "", "kubectl delete secret --ignore-not-found ackproxy-proxy")
 		run(t, "", "kubectl delete secret --ignore-not-found ackproxy-reader ackproxy-operator --namespace ackproxy")
 		run(t, "", "kubectl delete configmap --ignore-not-found ackproxy-rules")

@@ -1,14 +1,19 @@
 # Kafka, a producer that writes one order a second, and the consumer billing, which reads the orders in a share group. Nothing here uses ackproxy yet.
+# All objects are in a namespace of their own, so that they replace nothing.
+apiVersion: v1
+kind: Namespace
+metadata: {name: ackproxy-trial}
+---
 apiVersion: v1
 kind: Service
-metadata: {name: kafka}
+metadata: {name: kafka, namespace: ackproxy-trial}
 spec:
   selector: {app: kafka}
   ports: [{port: 9092}]
 ---
 apiVersion: apps/v1
 kind: Deployment
-metadata: {name: kafka}
+metadata: {name: kafka, namespace: ackproxy-trial}
 spec:
   selector: {matchLabels: {app: kafka}}
   template:
@@ -22,7 +27,7 @@ spec:
             - {name: KAFKA_NODE_ID, value: "1"}
             - {name: KAFKA_PROCESS_ROLES, value: "broker,controller"}
             - {name: KAFKA_LISTENERS, value: "PLAINTEXT://:9092,CONTROLLER://localhost:9093"}
-            - {name: KAFKA_ADVERTISED_LISTENERS, value: "PLAINTEXT://kafka.default:9092"}
+            - {name: KAFKA_ADVERTISED_LISTENERS, value: "PLAINTEXT://kafka.ackproxy-trial:9092"}
             - {name: KAFKA_LISTENER_SECURITY_PROTOCOL_MAP, value: "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT"}
             - {name: KAFKA_CONTROLLER_LISTENER_NAMES, value: CONTROLLER}
             - {name: KAFKA_CONTROLLER_QUORUM_VOTERS, value: "1@localhost:9093"}
@@ -33,7 +38,7 @@ spec:
 ---
 apiVersion: apps/v1
 kind: Deployment
-metadata: {name: shop}
+metadata: {name: shop, namespace: ackproxy-trial}
 spec:
   selector: {matchLabels: {app: shop}}
   template:
@@ -48,7 +53,7 @@ spec:
 ---
 apiVersion: apps/v1
 kind: Deployment
-metadata: {name: billing}
+metadata: {name: billing, namespace: ackproxy-trial}
 spec:
   selector: {matchLabels: {app: billing}}
   template:

@@ -48,7 +48,7 @@ func TestOlderCluster(t *testing.T) {
 	c, dir := setup{brokers: 1, sasl: true}.start(t)
 	run(t, "", "helm", "install", "billing", dir+"/billing", "--wait")
 
-	if out := paste(t, dir, "helm upgrade --install"); !strings.Contains(out, "adds no sidecar on this cluster") {
+	if out := paste(t, dir, "helm install inject"); !strings.Contains(out, "adds no sidecar on this cluster") {
 		t.Errorf("the notes do not say that the label does nothing:\n%s", out)
 	}
 	run(t, "", "kubectl", "get", "podmonitor,prometheusrule", "ackproxy-sidecars", "--namespace", "ackproxy")

@@ -79,7 +79,7 @@ func (o *onCall) install(t *testing.T) {
 		"ackproxy}\n", "ackproxy, tag: previous}\n",
 		"    infer: true", "    too_large: on_failure\n    infer: true",
 	)
-	script(t, o.dir, values.Replace(block(t, "helm upgrade --install")))
+	script(t, o.dir, values.Replace(block(t, "helm install inject")))
 	o.setRules(t, "billing", firstRules)
 	o.deploy(t, "billing", 2)
 	wantSidecars(t, o.dir, "ackproxy ackproxy")
@@ -267,8 +267,8 @@ func (o *onCall) upgrade(t *testing.T) {
 	wantSidecars(t, o.dir, "ackproxy ackproxy")
 	images := script(t, o.dir, `kubectl get deployment ackproxy-live -n ackproxy -o 'jsonpath={..containers[0].image} '
 		kubectl get pods -l app=billing -o 'jsonpath={.items[*].spec.initContainers[0].image}'`)
-	if strings.Count(images, "ackproxy:0.11.0") != 3 {
-		t.Errorf("the page and the sidecars have %s, want 0.11.0 three times", images)
+	if strings.Count(images, "ackproxy:0.12.0") != 3 {
+		t.Errorf("the page and the sidecars have %s, want the new image three times", images)
 	}
 	t.Log("\n" + o.awaitStatus(t, `(?m)(^billing-\S+  .* running .*\n){2}(^billing-\S+  .* stopped .* none\n){2}`))
 }
@@ -277,7 +277,8 @@ func (o *onCall) upgrade(t *testing.T) {
 func (o *onCall) allowFaults(t *testing.T) {
 	const page = "/docs/chaos.md"
 	values := strings.Replace(blockOf(t, page, "namespaces: [staging]"), "staging", "default", 1)
-	run(t, values, "tee", "-a", o.dir+"/values.yaml")
+	script(t, o.dir, blockOf(t, page, "helm get values"))
+	run(t, values, "tee", "-a", o.dir+"/installed-values.yaml")
 	script(t, o.dir, blockOf(t, page, "ackproxy inject"))
 	wantSidecars(t, o.dir, "ackproxy ackproxy")
 	if out := script(t, o.dir, blockOf(t, page, "in_pods")); strings.Count(out, "Nothing is armed") != 2 {

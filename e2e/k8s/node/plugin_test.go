@@ -19,7 +19,7 @@ func TestPluginInPods(t *testing.T) {
 	t.Setenv("KUBERNETES_VERSION", "1.34.3")
 	logs := node(t)
 	c, dir := setup{brokers: 1, sasl: true}.start(t)
-	t.Log(paste(t, dir, "helm upgrade --install"))
+	t.Log(paste(t, dir, "helm install inject"))
 
 	do := func(commands, want string) {
 		t.Helper()

@@ -236,7 +236,7 @@ func recipe(t *testing.T) {
 		run(t, "", "kubectl", "delete", "deployment/billing", "pod/early", "pod/misspelled", "secret/ackproxy-proxy", "configmap/ackproxy-rules", "--cascade=foreground", "--timeout", "120s")
 		run(t, "", "helm", "uninstall", "inject", "--namespace", "ackproxy", "--wait", "--cascade", "foreground")
 	})
-	paste(t, dir, "helm upgrade --install")
+	paste(t, dir, "helm install inject")
 	paste(t, dir, "until kubectl run probe")
 	run(t, "", "kubectl", "wait", "--for", "delete", "--timeout", "120s", "pod", "-l", "app=billing,!ackproxy.io/inject")
 	if got := paste(t, dir, missing); got != "default/early\ndefault/misspelled\n" {

@@ -83,14 +83,10 @@ func TestPauseInPods(t *testing.T) {
 	blocks := regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(section, -1)
 	recipe := blocks[0][1]
 	pause, resume, _ := strings.Cut(blockOf(t, "/docs/pause.md", "kubectl ackproxy"), "\n")
-	apply := func(rules string) {
-		check(t, os.WriteFile(dir+"/rules.yaml", []byte(rules), 0o600))
-		script(t, dir, recipe)
-	}
-	apply("rules: []")
+	script(t, dir, recipe)
 	script(t, dir, `kubectl get deployment billing -o json |
 		jq '.spec.template.metadata.annotations = {"ackproxy.io/rules": "configmap/ackproxy-rules", "ackproxy.io/ca": "configmap/billing-ca"}' |
-		jq 'del(.metadata.resourceVersion)' | ackproxy inject -f - --image registry.example.com/ackproxy:0.11.0 | kubectl replace -f -`)
+		jq 'del(.metadata.resourceVersion)' | ackproxy inject -f - --image registry.example.com/ackproxy:0.12.0 | kubectl replace -f -`)
 	wantSidecars(t, dir, "ackproxy ackproxy")
 	count := func(text string) int {
 		return strings.Count(run(t, "", "kubectl", "logs", "-l", "app=billing", "-c", "ackproxy", "--tail=-1"), text)

@@ -119,6 +119,7 @@ func (p *printer) printReplaySuggestions(all []replaySuggestion) {
 func (p *printer) printReplayCommands(commands []string) {
 	if commands != nil {
 		p.printCommand("List", commands[0])
+		p.printCommand("Preview", commands[1]+" --dry-run")
 		p.printCommand("Replay", commands[1])
 	}
 }

@@ -43,7 +43,8 @@ func TestReplayEndsTheFinding(t *testing.T) {
 		return r.Out
 	}
 
-	report("> lost.jsonl # with the same input\n  Replay: ackproxy dlq redrive --records lost.jsonl --reread orders --bootstrap-server")
+	report("> lost.jsonl # with the same input\n  Preview: ackproxy dlq redrive --records lost.jsonl --reread orders")
+	report(" --dry-run\n  Replay: ackproxy dlq redrive --records lost.jsonl --reread orders --bootstrap-server")
 
 	o := redrive.Options{Client: connection, Reread: "orders", Records: make([]redrive.Range, 1)}
 	if err := json.Unmarshal([]byte(report(`"kind":"lost"`, "--records", "lost", "-o", "json")),

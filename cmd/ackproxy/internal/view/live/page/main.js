@@ -195,7 +195,7 @@ function blank(on) {
   $('blank').hidden = !on;
   if ($('blank').contains($('proxies')) !== on) $(on ? 'lesson' : 'members').after($('proxies'));   // idle proxies have a status, too
   if (!on) return;
-  fill($('blank'), { command: `kafka-console-share-consumer.sh --bootstrap-server ${state.proxy.bootstrap} \\\n  --topic orders --group first` });
+  fill($('blank'), { command: `kafka-console-share-consumer.sh --bootstrap-server ${state.proxy.bootstrap} \\\n  --topic orders --group ackproxy-trial` });
   repeat($('lesson'), 't-key', LESSON, (node, [run, name]) => { fill(node, { name }); key(node.firstElementChild, run); });
 }
 
