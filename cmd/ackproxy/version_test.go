@@ -18,7 +18,7 @@ var ownVersion = regexp.MustCompile(`(?m)(ackproxy[:_-]|ackproxy-inject-|IMAGE:|
 var versionedFiles = []string{
 	"helm/ackproxy/Chart.yaml", "helm/ackproxy-inject/Chart.yaml", "Dockerfile", "plugins/python/pyproject.toml",
 	"cmd/ackproxy/internal/inject/sidecar.yaml", "e2e/k8s/life_test.go", "e2e/k8s/node/node_test.go",
-	"e2e/k8s/node/playground_test.go",
+	"e2e/k8s/node/playground_test.go", "e2e/k8s/node/oncall_test.go", "e2e/k8s/node/rules_test.go",
 }
 
 // TestOneVersion compares the version in the charts, the packages and the manual with that of the program. With -update

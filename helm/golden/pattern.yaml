@@ -10,8 +10,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.11.0
-    helm.sh/chart: ackproxy-0.11.0
+    app.kubernetes.io/version: 0.12.0
+    helm.sh/chart: ackproxy-0.12.0
 automountServiceAccountToken: false
 ---
 # Source: ackproxy/templates/configmap.yaml
@@ -25,8 +25,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.11.0
-    helm.sh/chart: ackproxy-0.11.0
+    app.kubernetes.io/version: 0.12.0
+    helm.sh/chart: ackproxy-0.12.0
 data:
   config.yaml: |
     admin:
@@ -73,8 +73,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.11.0
-    helm.sh/chart: ackproxy-0.11.0
+    app.kubernetes.io/version: 0.12.0
+    helm.sh/chart: ackproxy-0.12.0
 spec:
   type: ClusterIP
   selector:
@@ -106,8 +106,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.11.0
-    helm.sh/chart: ackproxy-0.11.0
+    app.kubernetes.io/version: 0.12.0
+    helm.sh/chart: ackproxy-0.12.0
 spec:
   replicas: 2
   selector:
@@ -123,14 +123,14 @@ spec:
   template:
     metadata:
       annotations:
-        checksum/config: c9383e33f17917b722d35c8c43af346a121a50a17e3f04d29bd79f2e04628d4b
+        checksum/config: 9daab9ccfd119616d3b30bc897bab3cc1be905aae019a7189da2a3479371eef1
       labels:
         app.kubernetes.io/component: gateway
         app.kubernetes.io/instance: edge
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/name: ackproxy
-        app.kubernetes.io/version: 0.11.0
-        helm.sh/chart: ackproxy-0.11.0
+        app.kubernetes.io/version: 0.12.0
+        helm.sh/chart: ackproxy-0.12.0
     spec:
       serviceAccountName: edge-ackproxy
       automountServiceAccountToken: false
@@ -147,7 +147,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: ackproxy
-          image: ghcr.io/ackproxy/ackproxy:0.11.0
+          image: ghcr.io/ackproxy/ackproxy:0.12.0
           imagePullPolicy: IfNotPresent
           args:
             - run

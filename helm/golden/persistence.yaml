@@ -10,8 +10,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.11.0
-    helm.sh/chart: ackproxy-0.11.0
+    app.kubernetes.io/version: 0.12.0
+    helm.sh/chart: ackproxy-0.12.0
 spec:
   maxUnavailable: 1
   selector:
@@ -31,8 +31,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.11.0
-    helm.sh/chart: ackproxy-0.11.0
+    app.kubernetes.io/version: 0.12.0
+    helm.sh/chart: ackproxy-0.12.0
 data:
   config.yaml: |
     admin:
@@ -74,8 +74,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.11.0
-    helm.sh/chart: ackproxy-0.11.0
+    app.kubernetes.io/version: 0.12.0
+    helm.sh/chart: ackproxy-0.12.0
   annotations:
     example.com/backup: "true"
 spec:
@@ -97,8 +97,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.11.0
-    helm.sh/chart: ackproxy-0.11.0
+    app.kubernetes.io/version: 0.12.0
+    helm.sh/chart: ackproxy-0.12.0
 spec:
   type: ClusterIP
   selector:
@@ -124,8 +124,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.11.0
-    helm.sh/chart: ackproxy-0.11.0
+    app.kubernetes.io/version: 0.12.0
+    helm.sh/chart: ackproxy-0.12.0
 spec:
   replicas: 1
   selector:
@@ -138,14 +138,14 @@ spec:
   template:
     metadata:
       annotations:
-        checksum/config: 54041ff274515dff29e76fd00f6bf4d60d0000d75540d2d39d0b379215a7faea
+        checksum/config: 5230a290e96cff87615682ad8eee6806a7c8633cd0ddd8b36a1451c8e6995ffc
       labels:
         app.kubernetes.io/component: gateway
         app.kubernetes.io/instance: edge
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/name: ackproxy
-        app.kubernetes.io/version: 0.11.0
-        helm.sh/chart: ackproxy-0.11.0
+        app.kubernetes.io/version: 0.12.0
+        helm.sh/chart: ackproxy-0.12.0
     spec:
       serviceAccountName: default
       automountServiceAccountToken: false
@@ -162,7 +162,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: ackproxy
-          image: ghcr.io/ackproxy/ackproxy:0.11.0
+          image: ghcr.io/ackproxy/ackproxy:0.12.0
           imagePullPolicy: IfNotPresent
           args:
             - run
