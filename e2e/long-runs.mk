@@ -2,7 +2,7 @@
 RUNS ?= 100
 
 ##@ Long runs: traffic and rules
-.PHONY: logins plugin-kill withhold rules advice restart topic-names slow-brokers soak
+.PHONY: logins plugin-kill withhold rules advice restart topic-names slow-brokers slow-dns soak
 
 logins: ## log in with Kerberos, and with Amazon MSK's IAM until the first tokens have expired (17 minutes)
 	go test -tags logins -count 1 -timeout 40m -v ./e2e/logins
@@ -30,6 +30,9 @@ topic-names: ## restart ackproxy RUNS times (10) with an empty state under each 
 
 slow-brokers: ## stall brokers and slow them down, beside direct Java consumers, and count connections (12 minutes)
 	go test -tags slowbrokers -v -count 1 -parallel 4 -timeout 60m -run TestSlowBrokers ./e2e
+
+slow-dns: install-clients ## slow down DNS and move the broker, beside direct consumers of each library; needs root (8 minutes)
+	unshare --net --mount go test -tags slowbrokers -v -count 1 -parallel 4 -timeout 60m -run TestSlowDNS ./e2e
 
 soak: ## compare proxied and direct consumers under faults, and check the alerts; SOAK=-h lists the options; needs root (70 minutes)
 	go run ./e2e/soak $(SOAK)

@@ -99,12 +99,12 @@ func (r *slowRig) startSidecar() *gateway.Gateway {
 	return sidecar
 }
 
-// startConsumer starts a Java consumer that rejects a fifth of its records. It has a group of its own, so it gets records
+// startConsumer starts a consumer that rejects a fifth of its records. It has a group of its own, so it gets records
 // as soon as it can fetch.
-func (r *slowRig) startConsumer(name, bootstrap string, security client.Security) *client.Client {
+func (r *slowRig) startConsumer(kind client.Kind, name, bootstrap string, security client.Security) *client.Client {
 	settings := map[string]string{"share.auto.offset.reset": "latest", "share.record.lock.duration.ms": "60000"}
 	return start(r.T, client.Spec{
-		Kind: client.Java, Bootstrap: bootstrap, Topic: "orders", Group: group(r.T, r.cluster, name, settings), ID: name,
+		Kind: kind, Bootstrap: bootstrap, Topic: "orders", Group: group(r.T, r.cluster, name, settings), ID: name,
 		Mode: client.Explicit, Defaults: true, PollErrors: true, Work: time.Millisecond, Failures: 20, Security: security,
 	})
 }
@@ -116,10 +116,10 @@ func (r *slowRig) startConsumers(direct, proxied int) {
 	plaintext := r.security
 	plaintext.CA = ""
 	for i := range proxied {
-		r.proxied = append(r.proxied, r.startConsumer(fmt.Sprint("proxied-", i), r.startSidecar().Bootstrap(), plaintext))
+		r.proxied = append(r.proxied, r.startConsumer(client.Java, fmt.Sprint("proxied-", i), r.startSidecar().Bootstrap(), plaintext))
 	}
 	for i := range direct {
-		r.direct = append(r.direct, r.startConsumer(fmt.Sprint("direct-", i), r.cluster.RelayedBootstrap(), r.security))
+		r.direct = append(r.direct, r.startConsumer(client.Java, fmt.Sprint("direct-", i), r.cluster.RelayedBootstrap(), r.security))
 	}
 	for _, consumer := range slices.Concat(r.direct, r.proxied) {
 		testkit.Within(r.T, 5*time.Minute, consumer.ID+" to settle records", func() bool { return consumer.Settled() >= 20 })

@@ -56,10 +56,11 @@ func TestSlowBrokersKeepWorking(t *testing.T) {
 		shape  kafka.Options
 		delays slowrelay.Delays
 	}{
-		"handshakes-7s": {oneBroker, slowrelay.Delays{Handshake: 7 * time.Second}},
-		"responses-7s":  {oneBroker, slowrelay.Delays{Response: 7 * time.Second}},
-		"responses-15s": {oneBroker, slowrelay.Delays{Response: 15 * time.Second}},
-		"one-of-three":  {withSASL, slowrelay.Delays{Response: 7 * time.Second}},
+		"handshakes-7s":      {oneBroker, slowrelay.Delays{Handshake: 7 * time.Second}},
+		"handshakes-7s-open": {oneBroker, slowrelay.Delays{Handshake: 7 * time.Second}},
+		"responses-7s":       {oneBroker, slowrelay.Delays{Response: 7 * time.Second}},
+		"responses-15s":      {oneBroker, slowrelay.Delays{Response: 15 * time.Second}},
+		"one-of-three":       {withSASL, slowrelay.Delays{Response: 7 * time.Second}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newSlowRig(t, c.shape)
@@ -70,7 +71,7 @@ func TestSlowBrokersKeepWorking(t *testing.T) {
 			faultAt, before := time.Now(), relay.Connections()
 			directBefore, proxiedBefore := r.direct[0].Settled(), r.proxied[0].Settled()
 			relay.SetDelays(c.delays)
-			if c.delays.Handshake > 0 {
+			if name == "handshakes-7s" {
 				relay.CloseConnections()
 			}
 			r.wantReadyFor(100 * time.Second)

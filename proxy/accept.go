@@ -36,7 +36,7 @@ func (s *Server) acceptClient(route *topology.Route, socket net.Conn) {
 	route = namedRoute
 
 	reroutes := s.reroutes.Load()
-	broker, addr, err := s.topology.Dial(route, client.Principal)
+	broker, err := s.topology.Dial(route, client.Principal)
 	if err != nil {
 		s.metrics.connectionsTotal.WithLabelValues("broker", "dial_error").Inc()
 		s.refuseClient(client, route, err)
@@ -46,8 +46,9 @@ func (s *Server) acceptClient(route *topology.Route, socket net.Conn) {
 	s.metrics.connectionsTotal.WithLabelValues("client", "ok").Inc()
 	s.metrics.connectionsTotal.WithLabelValues("broker", "ok").Inc()
 
-	c := newConn(s, route, s.wrapConn(client.Conn), s.wrapConn(broker), s.getOrCreateBrokerState(addr))
-	c.clusterUnverified.Store(s.topology.NeedsClusterCheck(route, addr))
+	c := newConn(s, route, s.wrapConn(client.Conn), s.wrapConn(broker.Conn), s.getOrCreateBrokerState(broker.Addr))
+	c.brokerHasMoved = broker.HasMoved
+	c.clusterUnverified.Store(s.topology.NeedsClusterCheck(route, broker.Addr))
 	c.permit = client.Permit
 	c.info.Client = client.Address.String()
 	c.info.LoadBalancer = client.LoadBalancer
@@ -111,5 +112,6 @@ func (s *Server) closeReroutedConns() {
 }
 
 func (s *Server) isRerouted(c *conn) bool {
-	return !s.topology.RouteLeadsTo(c.route, c.broker.addr)
+	hasMoved := c.brokerHasMoved != nil && c.brokerHasMoved.Load()
+	return hasMoved || !s.topology.RouteLeadsTo(c.route, c.broker.addr)
 }

@@ -59,7 +59,7 @@ func TestSilentBrokerIsNotDialledAgain(t *testing.T) {
 	if isAnswered(dial(t, s)) {
 		t.Fatal("the broker is not silent")
 	}
-	if _, _, err := s.topology.Dial(s.topology.Route(topology.BootstrapNode), &admission.Anonymous); !errors.Is(err,
+	if _, err := s.topology.Dial(s.topology.Route(topology.BootstrapNode), &admission.Anonymous); !errors.Is(err,
 		failover.ErrUnreachable) {
 		t.Errorf("the next client waits for its own dial: %v", err)
 	}

@@ -9,10 +9,10 @@ import (
 )
 
 // RelayTLS returns the configuration for relays that terminate TLS in front of the listener RELAYED, and the file with
-// their authority.
-func (c *Cluster) RelayTLS() (config *tls.Config, caFile string, err error) {
+// their authority. The certificate is also valid for hostNames.
+func (c *Cluster) RelayTLS(hostNames ...string) (config *tls.Config, caFile string, err error) {
 	ca := certgen.NewCA("relays")
-	pair := ca.Server([]string{RelayHost, "127.0.0.1"})
+	pair := ca.Server(append([]string{RelayHost, "127.0.0.1"}, hostNames...))
 	certificate, err := tls.X509KeyPair(pair.Cert, pair.Key)
 	if err != nil {
 		return nil, "", err

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/ackproxy/ackproxy/internal/kafka/failover"
 	"github.com/ackproxy/ackproxy/internal/kafka/kafkaclient"
 	"github.com/ackproxy/ackproxy/internal/settings"
 	"github.com/ackproxy/ackproxy/policy"
@@ -205,7 +206,7 @@ func (o *onlineChecker) findCreatableTopic(ctx context.Context, template string)
 		return "", false
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, controllerTimeout)
+	ctx, cancel := failover.WithTimeout(ctx, controllerTimeout)
 	defer cancel()
 
 	request := kmsg.NewPtrCreateTopicsRequest()
@@ -241,7 +242,7 @@ func (o *onlineChecker) findCreatableTopic(ctx context.Context, template string)
 // checkTopicCreatable asks the broker whether a topic could be created. For a template, topic is an example. The broker
 // reports missing permissions and unsuitable settings. Nothing is created.
 func (o *onlineChecker) checkTopicCreatable(ctx context.Context, configKey, name, topic string) (denied bool) {
-	ctx, cancel := context.WithTimeout(ctx, controllerTimeout)
+	ctx, cancel := failover.WithTimeout(ctx, controllerTimeout)
 	defer cancel()
 
 	made, err := o.config.newTopicSpec(topic).Create(ctx, o.client, true)

@@ -55,7 +55,10 @@ func TestWatchedReadOutlivesDNS(t *testing.T) {
 
 	health := m.Health("broker.test:9092")
 	health.probeOnce(health.beginSilencePeriod().probeContext(t.Context()))
-	testkit.Eventually(t, "the verdict", health.IsUnreachable)
+	testkit.Eventually(t, "the timeout", func() bool { return health.SuspectedFor() > 10*m.cfg.Timeout })
+	if health.IsUnreachable() {
+		t.Error("the broker is unreachable while only DNS failed, want it reachable")
+	}
 	client, _ := net.Pipe()
 	w := health.Watch(client).(*watchedConn)
 	w.reading = true

@@ -10,7 +10,6 @@ package failover
 import (
 	"context"
 	"errors"
-	"net"
 	"strings"
 	"time"
 )
@@ -87,30 +86,6 @@ func First[C, T any](
 		return winner, candidateErrors(errs)
 	}
 	return winner, nil
-}
-
-// Dial connects to the first IP address of a host that responds. A bootstrap name often has one for each broker, and
-// net.Dialer gives each at least two seconds. The dialer must have a Timeout.
-func Dial(ctx context.Context, dialer *net.Dialer, address string) (net.Conn, error) {
-	host, port, err := net.SplitHostPort(address)
-	if err != nil || host == "" {
-		return dialer.DialContext(ctx, "tcp", address)
-	}
-
-	ctx, cancel := context.WithTimeout(ctx, dialer.Timeout)
-	defer cancel()
-
-	recordDNSPending(ctx, true)
-	ips, err := dialer.Resolver.LookupIPAddr(ctx, host)
-	if err != nil {
-		return nil, &net.OpError{Op: "dial", Net: "tcp", Err: err}
-	}
-
-	recordDNSPending(ctx, false)
-	conn, err := First(ctx, ips, HedgeDelay, func(ctx context.Context, ip net.IPAddr) (net.Conn, error) {
-		return dialer.DialContext(ctx, "tcp", net.JoinHostPort(ip.String(), port))
-	}, func(late net.Conn) { late.Close() })
-	return conn, FirstError(err)
 }
 
 // candidateErrors has an error for each candidate.

@@ -115,6 +115,14 @@ func (h *Health) probeOnce(ctx context.Context) {
 	h.endpoint.endSilencePeriods()
 }
 
+// ProbeForSlowness finds out in the background whether an address is slow, after a new connection has timed out. A
+// suspicion would not, because responses on old connections end it before its probe.
+func (h *Health) ProbeForSlowness() {
+	if h.SuspectedFor() == 0 && h.endpoint.isProbeDue(time.Time{}) {
+		h.monitor.goUnlessClosed(func() { h.probeOnce(h.monitor.ctx) })
+	}
+}
+
 // recordLateResponse marks the address as slow. A dead or frozen broker never responds, not even late.
 func (h *Health) recordLateResponse() {
 	h.endpoint.recordLateResponse()

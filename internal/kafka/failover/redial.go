@@ -31,7 +31,7 @@ func DialBalanced(
 	timeout time.Duration,
 	connect func(context.Context) (net.Conn, error),
 ) (net.Conn, error) {
-	c := &balancedConn{connect: connect, retryDeadline: time.Now().Add(timeout)}
+	c := &balancedConn{connect: connect, startedAt: time.Now(), timeout: timeout}
 	conn, err := c.dialRetryingHangUps(ctx)
 	if err != nil {
 		return nil, err
@@ -42,11 +42,12 @@ func DialBalanced(
 }
 
 type balancedConn struct {
-	connect       func(context.Context) (net.Conn, error)
-	attempts      int // only the reader counts them
-	retryDeadline time.Time
-	openCtx       context.Context // until Close
-	cancel        context.CancelFunc
+	connect   func(context.Context) (net.Conn, error)
+	attempts  int // only the reader counts them
+	startedAt time.Time
+	timeout   time.Duration
+	openCtx   context.Context // until Close
+	cancel    context.CancelFunc
 
 	mu                          sync.Mutex
 	conn                        net.Conn
@@ -66,8 +67,12 @@ func (c *balancedConn) dialRetryingHangUps(ctx context.Context) (net.Conn, error
 	}
 }
 
+func (c *balancedConn) retryDeadline() time.Time {
+	return c.startedAt.Add(c.timeout + DNSWaitSince(c.startedAt))
+}
+
 func (c *balancedConn) shouldRedial(err error) bool {
-	return IsHangUp(err) && c.attempts < maxHangUpAttempts && time.Now().Before(c.retryDeadline)
+	return IsHangUp(err) && c.attempts < maxHangUpAttempts && time.Now().Before(c.retryDeadline())
 }
 
 func (c *balancedConn) currentConn() net.Conn {
@@ -156,10 +161,10 @@ func (c *balancedConn) reconnectAndResend() (succeeded bool) {
 func (c *balancedConn) reconnectDeadline() time.Time {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if !c.readDeadline.IsZero() && c.readDeadline.Before(c.retryDeadline) {
+	if !c.readDeadline.IsZero() && c.readDeadline.Before(c.retryDeadline()) {
 		return c.readDeadline
 	}
-	return c.retryDeadline
+	return c.retryDeadline()
 }
 
 func (c *balancedConn) readIsOverdue() bool {

@@ -47,8 +47,9 @@ func (h *Health) WithTimeout(ctx context.Context, roundTrips int) (context.Conte
 // WithAttemptTimeout limits background work that is repeated after a timeout. The timeout grows with the latency of the
 // brokers, because a new attempt would only queue the same handshakes and requests again.
 func (m *Monitor) WithAttemptTimeout(ctx context.Context, timeout time.Duration) (context.Context, context.CancelFunc) {
+	startedAt := time.Now()
 	return withGrowingTimeout(ctx, timeout, func() time.Duration {
-		return min(timeout+roundTripsPerAttempt*m.recentMaxLatency(), maxAttempt)
+		return min(timeout+DNSWaitSince(startedAt)+roundTripsPerAttempt*m.recentMaxLatency(), maxAttempt)
 	})
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http/httptrace"
 	"sync"
 	"time"
 )
@@ -44,25 +45,18 @@ type credentialCache[T any] struct {
 
 // fetchResult is the result of one request. value and err are valid once done is closed.
 type fetchResult[T any] struct {
-	deadline time.Time
+	deadline time.Time // guarded by credentialCache.mu
 	done     chan struct{}
 	value    T
 	err      error
 }
 
-// getOrFetch returns the credentials for an authentication, within fetchWait.
+// getOrFetch returns the credentials for an authentication, within fetchWait and the time of DNS lookups.
 func (c *credentialCache[T]) getOrFetch(ctx context.Context) (value T, err error) {
 	if result := c.startFetchIfStale(); result != nil {
-		select {
-		case <-result.done:
-			if result.err == nil {
-				return result.value, nil
-			}
-			err = result.err
-		case <-time.After(time.Until(result.deadline)):
-			err = errFetchTimeout
-		case <-ctx.Done():
-			err = ctx.Err()
+		err = c.awaitFetch(ctx, result)
+		if err == nil {
+			return result.value, nil
 		}
 	}
 
@@ -73,6 +67,40 @@ func (c *credentialCache[T]) getOrFetch(ctx context.Context) (value T, err error
 		return c.cached.value, nil
 	}
 	return value, err
+}
+
+func (c *credentialCache[T]) awaitFetch(ctx context.Context, result *fetchResult[T]) error {
+	for {
+		c.mu.Lock()
+		remaining := time.Until(result.deadline)
+		c.mu.Unlock()
+
+		select {
+		case <-result.done:
+			return result.err
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(min(remaining, fetchWait)):
+			if remaining <= 0 {
+				return errFetchTimeout
+			}
+		}
+	}
+}
+
+// extendWaitDuringLookups keeps slow DNS from failing an authentication that has no valid credentials to fall back on.
+func (c *credentialCache[T]) extendWaitDuringLookups(ctx context.Context, result *fetchResult[T]) context.Context {
+	waitFor := func(d time.Duration) {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		if !time.Now().Before(c.cached.expiresAt) {
+			result.deadline = time.Now().Add(d)
+		}
+	}
+	return httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
+		DNSStart: func(httptrace.DNSStartInfo) { waitFor(fetchTimeout) },
+		DNSDone:  func(httptrace.DNSDoneInfo) { waitFor(fetchWait) },
+	})
 }
 
 // markAccepted records that a broker has accepted an authentication. The Kafka client does not report a refusal, so
@@ -108,7 +136,7 @@ func (c *credentialCache[T]) fetchAndStore(result *fetchResult[T]) {
 	ctx, cancel := context.WithTimeout(context.Background(), fetchTimeout)
 	defer cancel()
 
-	fetched, err := c.fetch(ctx)
+	fetched, err := c.fetch(c.extendWaitDuringLookups(ctx, result))
 
 	c.mu.Lock()
 	defer c.mu.Unlock()

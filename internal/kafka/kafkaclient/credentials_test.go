@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"net/http/httptrace"
 	"os"
 	"path/filepath"
 	"strings"
@@ -97,4 +98,20 @@ func TestLoginOutlivesItsFile(t *testing.T) {
 		os.WriteFile(path, []byte("second"), 0o600)
 		expect("second")
 	}
+}
+
+func TestFirstAuthenticationWaitsForSlowDNS(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cache := credentialCache[string]{fetch: func(ctx context.Context) (credential[string], error) {
+			trace := httptrace.ContextClientTrace(ctx)
+			trace.DNSStart(httptrace.DNSStartInfo{})
+			time.Sleep(4 * fetchWait)
+			trace.DNSDone(httptrace.DNSDoneInfo{})
+			time.Sleep(fetchWait / 2)
+			return credential[string]{value: "token"}, nil
+		}}
+		if token, err := cache.getOrFetch(t.Context()); token != "token" {
+			t.Errorf("got %q and %v, want the token", token, err)
+		}
+	})
 }

@@ -61,11 +61,14 @@ func Mechanisms(conn net.Conn, clientID string) ([]string, error) {
 
 // SpeaksTLS reports whether a TLS server listens at an address, even if it refuses us.
 func SpeaksTLS(ctx context.Context, address string) bool {
-	dialer := tls.Dialer{Config: &tls.Config{InsecureSkipVerify: true}} // safe, because nothing is sent
-	conn, err := dialer.DialContext(ctx, "tcp", address)
+	socket, err := transport{}.dialTCP(ctx, address)
 	if err != nil {
-		return isTLSAlert(err)
+		return false
 	}
-	conn.Close()
-	return true
+	host, _, _ := net.SplitHostPort(address)
+	conn := tls.Client(socket, &tls.Config{ServerName: host, InsecureSkipVerify: true}) // safe, because nothing is sent
+	defer conn.Close()
+
+	err = conn.HandshakeContext(ctx)
+	return err == nil || isTLSAlert(err)
 }

@@ -60,7 +60,7 @@ func TestAdvertisedAddressOfAnotherCluster(t *testing.T) {
 		before, address string
 		usable          bool
 	}{{"production", ours[1], true}, {"production", other, false}, {"replaced", ours[1], true}} {
-		r := newResolver(nil, ours[:1], nil, transport{}, &diagnoser{connect: dialTCP, probed: map[string]diagnosis{}})
+		r := newResolver(nil, ours[:1], nil, transport{}, &diagnoser{connect: transport{}.dialTCP, probed: map[string]diagnosis{}})
 		r.latest.Store(&brokerList{cluster: failover.Cluster{ID: c.before, Brokers: []string{c.address}}})
 		conn, err := r.resolveAndDial(t.Context(), "tcp", c.address)
 		if err == nil {

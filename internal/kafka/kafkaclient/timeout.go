@@ -5,22 +5,32 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/ackproxy/ackproxy/internal/kafka/failover"
 )
 
 // WithAttemptTimeout limits background work of a client that is repeated after a timeout. The timeout grows while the
-// client's brokers are slow. It is fixed for a client without WithBackoff, because a user is waiting for that client.
+// client's brokers are slow. For a client without WithBackoff, only slow DNS extends it, because a user is waiting.
 func WithAttemptTimeout(
 	ctx context.Context,
 	client *kgo.Client,
 	timeout time.Duration,
 ) (context.Context, context.CancelFunc) {
+	if monitor := backgroundMonitor(client); monitor != nil {
+		return monitor.WithAttemptTimeout(ctx, timeout)
+	}
+	return failover.WithTimeout(ctx, timeout)
+}
+
+// backgroundMonitor returns nil for a client without WithBackoff.
+func backgroundMonitor(client *kgo.Client) *failover.Monitor {
 	hooks, _ := client.OptValue(kgo.WithHooks).([]kgo.Hook)
 	for _, hook := range hooks {
 		if r, ok := hook.(*reconnectLimiter); ok {
-			return r.monitor.WithAttemptTimeout(ctx, timeout)
+			return r.monitor
 		}
 	}
-	return context.WithTimeout(ctx, timeout)
+	return nil
 }
 
 // WithIdleVerification returns a cluster for clients that keep idle connections. See failover.Health.VerifyAfterIdle.

@@ -2,7 +2,6 @@ package kafkaclient
 
 import (
 	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -24,10 +23,8 @@ func TestOnlyBackgroundClientsHaveGrowingTimeouts(t *testing.T) {
 		}
 		defer client.Close()
 
-		ctx, cancel := WithAttemptTimeout(t.Context(), client, time.Minute)
-		defer cancel()
-		if _, isFixed := ctx.Deadline(); isFixed != wantFixed {
-			t.Errorf("the deadline is fixed: %v, want %v", isFixed, wantFixed)
+		if isFixed := backgroundMonitor(client) == nil; isFixed != wantFixed {
+			t.Errorf("the timeout ignores slow brokers: %v, want %v", isFixed, wantFixed)
 		}
 	}
 }

@@ -24,13 +24,13 @@ func (t transport) probeSharingKey() string {
 	return certs.TransportKey(t.tls.unwatched)
 }
 
-func dialTCP(ctx context.Context, address string) (net.Conn, error) {
-	return failover.Dial(ctx, &net.Dialer{Timeout: dialTimeout}, address)
+func (t transport) dialTCP(ctx context.Context, address string) (net.Conn, error) {
+	return failover.Dialer{TCP: &net.Dialer{Timeout: dialTimeout}, VerifiesTLS: t.tls != nil}.Dial(ctx, address)
 }
 
 // dialProbe connects, and leaves the TLS handshake to the first write.
 func (t transport) dialProbe(ctx context.Context, address string) (net.Conn, error) {
-	socket, err := dialTCP(ctx, address)
+	socket, err := t.dialTCP(ctx, address)
 	if err != nil || t.tls == nil {
 		return socket, err
 	}
@@ -38,7 +38,7 @@ func (t transport) dialProbe(ctx context.Context, address string) (net.Conn, err
 }
 
 func (t transport) newConnector(address string) failover.Connector {
-	connector := failover.Connector{Dial: dialTCP}
+	connector := failover.Connector{Dial: t.dialTCP}
 	if t.tls != nil {
 		connector.Handshake = func(ctx context.Context, socket net.Conn) (net.Conn, error) {
 			conn := t.wrapTLS(socket, address)

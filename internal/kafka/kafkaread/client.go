@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/ackproxy/ackproxy/internal/kafka/failover"
 	"github.com/ackproxy/ackproxy/internal/util/contexts"
 )
 
@@ -87,7 +88,7 @@ func (c *Client) hasStalledSince(lastProgress time.Time) bool {
 	if until != nil && until.After(lastProgress) {
 		return time.Since(*until) > c.timeout || time.Since(lastProgress) > QuotaTimeout
 	}
-	return time.Since(lastProgress) > c.timeout
+	return time.Since(lastProgress) > c.timeout+failover.DNSWaitSince(lastProgress)
 }
 
 // Retry repeats a request until it succeeds, fails in a way that will not pass, or has failed for Timeout.

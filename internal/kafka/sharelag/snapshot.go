@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/ackproxy/ackproxy/internal/kafka/failover"
 	"github.com/ackproxy/ackproxy/internal/kafka/kafkaclient"
 )
 
@@ -130,7 +131,7 @@ func withQueryTimeout(
 	client *kgo.Client,
 	timeout time.Duration,
 ) (context.Context, context.CancelFunc) {
-	ctx, cancelLimit := context.WithTimeout(ctx, time.Minute)
+	ctx, cancelLimit := failover.WithTimeout(ctx, time.Minute)
 	ctx, cancelAttempt := kafkaclient.WithAttemptTimeout(ctx, client, timeout)
 	return ctx, func() {
 		cancelAttempt()

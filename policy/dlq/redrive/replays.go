@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/ackproxy/ackproxy/internal/kafka/failover"
 	"github.com/ackproxy/ackproxy/internal/kafka/kafkaread"
 	"github.com/ackproxy/ackproxy/policy/dlq/internal/history"
 )
@@ -40,7 +41,7 @@ func ReadReplays(ctx context.Context, opts []kgo.Opt, each func(Replay), warn fu
 	}
 	defer client.Close()
 
-	openCtx, cancel := context.WithTimeout(ctx, firstContactTimeout)
+	openCtx, cancel := failover.WithTimeout(ctx, firstContactTimeout)
 	defer cancel()
 
 	log, denied, err := openHistory(openCtx, client, "", warn)

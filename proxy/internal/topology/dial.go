@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -26,25 +27,27 @@ var keepAlive = net.KeepAliveConfig{Enable: true, Idle: 30 * time.Second, Interv
 // probeResultTTL is for how long the response to one probe holds for further bootstrap clients.
 const probeResultTTL = time.Second
 
-// brokerConn is a connection to a broker, with the address that was dialled.
-type brokerConn struct {
+// BrokerConn is a connection to a broker, with the address that was dialled.
+type BrokerConn struct {
 	net.Conn
-	addr string
+	Addr string
+	// HasMoved is set, before Config.OnReroute is called, if a late DNS response no longer has the IP address.
+	HasMoved *atomic.Bool
 }
 
-// Dial connects to the broker that r leads to, on behalf of a client's principal. addr is where the broker was reached.
-func (t *Topology) Dial(r *Route, principal *policy.Principal) (broker net.Conn, addr string, err error) {
+// Dial connects to the broker that r leads to, on behalf of a client's principal.
+func (t *Topology) Dial(r *Route, principal *policy.Principal) (BrokerConn, error) {
 	startedAt := time.Now()
-	discard := func(late brokerConn) { late.Close() }
+	discard := func(late BrokerConn) { late.Close() }
 	choices := t.dialCandidates(r)
 	probe := len(slices.Concat(choices...)) > 1
 	probing, endProbing := context.WithCancel(t.ctx)
 	defer endProbing()
 
 	hungUp := make(chan string, len(slices.Concat(choices...)))
-	dialAny := func(ctx context.Context, addrs []string) (brokerConn, error) {
+	dialAny := func(ctx context.Context, addrs []string) (BrokerConn, error) {
 		return failover.First(ctx, t.Monitor.OrderByHealth(addrs), failover.HedgeDelay,
-			func(ctx context.Context, addr string) (brokerConn, error) {
+			func(ctx context.Context, addr string) (BrokerConn, error) {
 				l, err := t.dialBroker(ctx, addr, principal, probe)
 				if errors.Is(err, errHangsUp) && slices.Contains(choices[0], addr) {
 					hungUp <- addr
@@ -68,7 +71,7 @@ func (t *Topology) Dial(r *Route, principal *policy.Principal) (broker net.Conn,
 	if err != nil && t.discovery != nil && r.Node != BootstrapNode {
 		t.discovery.startRefresh() // the broker may have moved, and the clients' Metadata may all pass other replicas
 	}
-	return l.Conn, l.addr, err
+	return l, err
 }
 
 // dialCandidates returns the Targets of a route, and for the bootstrap route the other known brokers as the second
@@ -102,8 +105,8 @@ func (t *Topology) dialBroker(
 	addr string,
 	principal *policy.Principal,
 	probeFirst bool,
-) (l brokerConn, err error) {
-	l.addr = addr
+) (l BrokerConn, err error) {
+	l = BrokerConn{Addr: addr, HasMoved: new(atomic.Bool)}
 	health := t.Monitor.Health(addr)
 	err = health.Try(ctx, func() error {
 		// The Monitor is probing a slow broker already, and the client's own timeout is running.
@@ -112,7 +115,7 @@ func (t *Topology) dialBroker(
 				return err
 			}
 		}
-		l.Conn, err = t.connectAsPrincipal(ctx, addr, principal)
+		l.Conn, err = t.connectAsPrincipal(ctx, addr, principal, l.HasMoved)
 		return err
 	})
 	if err != nil {
@@ -187,17 +190,44 @@ func (t *Topology) probeNow(ctx context.Context, addr string) error {
 // errHangsUp is how a dead broker looks behind a mesh or a TCP balancer.
 var errHangsUp = errors.New("accepts connections, but hangs up")
 
-func (t *Topology) dialTCP(ctx context.Context, addr string) (net.Conn, error) {
-	return failover.Dial(ctx, &net.Dialer{
-		Timeout:         t.cfg.DialTimeout,
-		KeepAliveConfig: keepAlive,
-		Control:         t.refuseSelfDial,
-	}, addr)
+// dialTCP takes the function for failover.Dialer.OnMoved, or nil.
+func (t *Topology) dialTCP(ctx context.Context, addr string, onMoved func()) (net.Conn, error) {
+	defer t.warnOfDNSProblem(addr)
+	return failover.Dialer{
+		TCP: &net.Dialer{
+			Timeout:         t.cfg.DialTimeout,
+			KeepAliveConfig: keepAlive,
+			Control:         t.refuseSelfDial,
+			Resolver:        t.Resolver,
+		},
+		VerifiesTLS: t.cfg.BrokerTLS != nil,
+		OnMoved:     onMoved,
+	}.Dial(ctx, addr)
+}
+
+func (t *Topology) warnOfDNSProblem(addr string) {
+	problem := failover.DNSProblem(addr)
+	if problem != nil && !t.cfg.SuppressLog("dns", "slow") {
+		t.cfg.Log.Warn().Err(problem).Str("upstream", addr).
+			Msg("DNS is slow or fails: new connections use the previous addresses, or wait for the lookup")
+	}
+}
+
+func (t *Topology) closeMovedConn(addr string, hasMoved *atomic.Bool) {
+	if t.ctx.Err() != nil {
+		return
+	}
+	if !t.cfg.SuppressLog(addr, "moved") {
+		t.cfg.Log.Warn().Str("upstream", addr).
+			Msg("DNS no longer has the broker's previous address: ackproxy closes the connections that it has just made there")
+	}
+	hasMoved.Store(true)
+	t.cfg.OnReroute()
 }
 
 // dialProbe opens a connection of the proxy's own. With TLS, the handshake is still to come.
 func (t *Topology) dialProbe(ctx context.Context, addr string) (net.Conn, error) {
-	socket, err := t.dialTCP(ctx, addr)
+	socket, err := t.dialTCP(ctx, addr, nil)
 	if err != nil || t.cfg.BrokerTLS == nil {
 		return socket, err
 	}
@@ -207,8 +237,15 @@ func (t *Topology) dialProbe(ctx context.Context, addr string) (net.Conn, error)
 
 // connectAsPrincipal connects to a broker, and does the TLS handshake on behalf of a client.
 // A client without a certificate of its own gets an error. It never gets another client's certificate.
-func (t *Topology) connectAsPrincipal(ctx context.Context, addr string, principal *policy.Principal) (net.Conn, error) {
-	connector := failover.Connector{Dial: t.dialTCP}
+func (t *Topology) connectAsPrincipal(
+	ctx context.Context,
+	addr string,
+	principal *policy.Principal,
+	hasMoved *atomic.Bool,
+) (net.Conn, error) {
+	connector := failover.Connector{Dial: func(ctx context.Context, addr string) (net.Conn, error) {
+		return t.dialTCP(ctx, addr, func() { t.closeMovedConn(addr, hasMoved) })
+	}}
 	if t.cfg.BrokerTLS == nil {
 		return t.Monitor.Health(addr).Connect(ctx, connector)
 	}
@@ -243,7 +280,7 @@ func (t *Topology) handshakeError(addr string, err error) error {
 
 func (t *Topology) logHealthChange(addr string, unreachable bool) {
 	if unreachable {
-		t.cfg.Log.Warn().Str("upstream", addr).
+		t.cfg.Log.Warn().Str("upstream", addr).AnErr("dns", failover.DNSProblem(addr)).
 			Msg("a broker is silent: new connections to it are refused at once, until it responds to a probe")
 	} else {
 		t.cfg.Log.Info().Str("upstream", addr).Msg("the broker is no longer silent")

@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/time/rate"
 
+	"github.com/ackproxy/ackproxy/internal/kafka/failover"
 	"github.com/ackproxy/ackproxy/internal/util/contexts"
 )
 
@@ -52,9 +53,11 @@ func (d *discovery) discoverRoute(id int32) (*Route, error) {
 		return r, nil
 	}
 	if done := d.startRefresh(); done != nil {
+		ctx, cancel := failover.WithTimeout(t.ctx, t.cfg.DialTimeout)
+		defer cancel()
 		select {
 		case <-done:
-		case <-time.After(t.cfg.DialTimeout):
+		case <-ctx.Done():
 		}
 	}
 

@@ -50,10 +50,10 @@ func TestFrozenBrokerDoesNotHoldUpOneThatMindsTheProbe(t *testing.T) {
 	probeTime, cancel := context.WithTimeout(t.Context(), failover.SlowResponseTimeout)
 	defer cancel()
 
-	c, addr, err := s.Dial(s.Route(BootstrapNode), &policy.Principal{})
-	if err != nil || addr != mindsProbe || probeTime.Err() != nil {
+	c, err := s.Dial(s.Route(BootstrapNode), &policy.Principal{})
+	if err != nil || c.Addr != mindsProbe || probeTime.Err() != nil {
 		t.Fatalf("got %s, %v, want %s before the probe of the frozen broker has ended (%v)",
-			addr, err, mindsProbe, probeTime.Err())
+			c.Addr, err, mindsProbe, probeTime.Err())
 	}
 	c.Close()
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ackproxy/ackproxy/internal/kafka/failover"
 	"github.com/ackproxy/ackproxy/proxy/internal/frames"
 )
 
@@ -19,7 +20,7 @@ func (t *Topology) Ready() error {
 	switch at := t.lastReachedAt(); {
 	case at == nil:
 		err = errors.New("no upstream reached yet")
-	case t.isLastContactTooOld(*at):
+	case t.isLastContactTooOld(*at) && !t.hasTrafficWithin(readinessWindow):
 		err = fmt.Errorf("no upstream reached for %v", time.Since(*at).Round(time.Second))
 	default:
 		return t.checkAnyBrokerServed()
@@ -28,7 +29,24 @@ func (t *Topology) Ready() error {
 	if _, cause := t.LastProbe(); cause != nil {
 		err = fmt.Errorf("%w: %w", err, cause)
 	}
+	for _, addr := range t.cfg.Upstream {
+		if problem := failover.DNSProblem(addr); problem != nil {
+			return fmt.Errorf("%w (%w)", err, problem)
+		}
+	}
 	return err
+}
+
+// RecordTraffic records that a broker of the cluster has responded to a client. It is cheap enough for every frame.
+func (t *Topology) RecordTraffic() {
+	if !t.hasTrafficWithin(time.Second) {
+		t.trafficAt.Store(new(time.Now()))
+	}
+}
+
+func (t *Topology) hasTrafficWithin(period time.Duration) bool {
+	at := t.trafficAt.Load()
+	return at != nil && time.Since(*at) < period
 }
 
 // isLastContactTooOld reports whether a response is too old to show that clients can connect. Slow brokers are probed

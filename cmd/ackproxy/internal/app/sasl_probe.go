@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/ackproxy/ackproxy/internal/kafka/failover"
 	"github.com/ackproxy/ackproxy/internal/kafka/kafkaclient"
 )
 
@@ -56,7 +57,7 @@ func (p *saslProbe) queryBroker() (required bool) {
 	}
 	defer client.Close()
 
-	ctx, cancel := context.WithTimeout(context.Background(), probeTimeout)
+	ctx, cancel := failover.WithTimeout(context.Background(), probeTimeout)
 	defer cancel()
 
 	_, err = kafkaclient.Metadata(ctx, client.SeedBrokers()[0])

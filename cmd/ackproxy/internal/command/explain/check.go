@@ -9,6 +9,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
+	"github.com/ackproxy/ackproxy/internal/kafka/failover"
 	"github.com/ackproxy/ackproxy/internal/kafka/sharelag"
 )
 
@@ -65,7 +66,7 @@ func (s *sourceTopic) hasSettled(ctx context.Context, r story.Record) bool {
 // clusterHasShareGroup reports whether the audit cluster has a share group. Then it is the cluster of that group's
 // records, too.
 func (e *explainer) clusterHasShareGroup(ctx context.Context, group string) bool {
-	ctx, cancel := context.WithTimeout(ctx, firstContactTimeout)
+	ctx, cancel := failover.WithTimeout(ctx, firstContactTimeout)
 	defer cancel()
 	// without a response, the group counts as absent
 	described, _ := kadm.NewClient(e.records.Client().Client).DescribeShareGroups(ctx, group)

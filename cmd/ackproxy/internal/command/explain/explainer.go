@@ -16,6 +16,7 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
 	"github.com/ackproxy/ackproxy/internal/inspect/source/kafkalog"
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
+	"github.com/ackproxy/ackproxy/internal/kafka/failover"
 	"github.com/ackproxy/ackproxy/internal/kafka/kafkaclient"
 )
 
@@ -88,7 +89,7 @@ func (e *explainer) openSourceIfNeeded(ctx context.Context, a *explanation) *sou
 
 	e.sourceQueried = true
 	if len(a.stories) > 0 {
-		limited, cancel := context.WithTimeout(ctx, firstContactTimeout)
+		limited, cancel := failover.WithTimeout(ctx, firstContactTimeout)
 		defer cancel()
 		ctx = limited
 	}
@@ -144,7 +145,7 @@ func (e *explainer) dlqConnectionFlags(ctx context.Context, s *story.Story) []st
 	}
 
 	if s.DeadLetter.Topic != "" {
-		limited, cancel := context.WithTimeout(ctx, firstContactTimeout)
+		limited, cancel := failover.WithTimeout(ctx, firstContactTimeout)
 		defer cancel()
 		// A user without the permission cannot tell, and learns from the command what to allow.
 		_, err := e.records.Client().Describe(limited, s.DeadLetter.Topic)

@@ -13,6 +13,7 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/suggest"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config/ruleedit"
+	"github.com/ackproxy/ackproxy/internal/kafka/failover"
 )
 
 const sharedHelp = `The command only edits the rules file, with your own permissions, and keeps its comments and layout.
@@ -237,7 +238,7 @@ func (e *edit) checkAndWriteChange() error {
 		return fmt.Errorf("%s: %w", e.store, err)
 	}
 
-	queryCtx, cancel := context.WithTimeout(e.ctx, checkTimeout)
+	queryCtx, cancel := failover.WithTimeout(e.ctx, checkTimeout)
 	e.initial = e.observe(queryCtx, nil)
 	cancel()
 

@@ -11,6 +11,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/inspect/roster"
 	"github.com/ackproxy/ackproxy/internal/inspect/source"
 	"github.com/ackproxy/ackproxy/internal/inspect/source/kafkalog"
+	"github.com/ackproxy/ackproxy/internal/kafka/failover"
 )
 
 // proxy is what is known about a proxy that runs, or may run.
@@ -124,7 +125,7 @@ func newAuditTopicObserver(topic *kafkalog.Topic) proxyStatusQuery {
 			began = time.Now()
 			period = roster.DefaultRetention
 		}
-		ctx, cancel := context.WithTimeout(ctx, readTime)
+		ctx, cancel := failover.WithTimeout(ctx, readTime)
 		defer cancel()
 		return snapshotFromRoster(watcher.FromTopic(ctx, topic, period))
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/ackproxy/ackproxy/codec"
 	"github.com/ackproxy/ackproxy/internal/inspect/source"
 	"github.com/ackproxy/ackproxy/internal/inspect/source/kafkalog"
+	"github.com/ackproxy/ackproxy/internal/kafka/failover"
 	"github.com/ackproxy/ackproxy/internal/kafka/kafkaclient"
 )
 
@@ -147,7 +148,7 @@ func (t *tail) followTopic(cmd *cobra.Command, from *cli.From) error {
 // lookUpTopicID returns the id of a topic, if the cluster of the audit topic has it and tells it. Otherwise it returns
 // "".
 func lookUpTopicID(ctx context.Context, audit *kafkalog.Topic, name string) string {
-	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	ctx, cancel := failover.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	found, err := kafkaclient.Topic(ctx, audit.Client(), name)
 	if err != nil {

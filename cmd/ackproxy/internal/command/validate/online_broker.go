@@ -170,7 +170,7 @@ func (d brokerDialer) queryMetadataWithCredentials(
 	}
 	defer client.Close()
 
-	ctx, cancel := context.WithTimeout(ctx, clusterTimeout)
+	ctx, cancel := failover.WithTimeout(ctx, clusterTimeout)
 	defer cancel()
 	return kafkaclient.Metadata(ctx, client.SeedBrokers()[0])
 }

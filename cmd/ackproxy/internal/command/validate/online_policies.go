@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
+	"github.com/ackproxy/ackproxy/internal/kafka/failover"
 	"github.com/ackproxy/ackproxy/policy/dlq"
 )
 
@@ -35,7 +36,7 @@ func checkDLQPolicies(ctx context.Context, c config.Config) (all []policyReport)
 		parsed, err := dlq.ParseWithUpstream(p.Config, c.Upstream.Client())
 		var notes []error
 		if err == nil {
-			limited, cancel := context.WithTimeout(ctx, policyTimeout)
+			limited, cancel := failover.WithTimeout(ctx, policyTimeout)
 			notes, err = parsed.Check(limited)
 			if err == nil && c.State.Dir != "" {
 				err = checkSpooledTopics(limited, parsed, dlq.SpoolDir(c.State.Dir, p.Name))

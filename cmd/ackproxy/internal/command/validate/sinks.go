@@ -12,6 +12,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
+	"github.com/ackproxy/ackproxy/internal/kafka/failover"
 	"github.com/ackproxy/ackproxy/policy/audit"
 )
 
@@ -166,7 +167,7 @@ func unusableAuditPathReason(path string) string {
 func checkKafkaSinks(ctx context.Context, c config.Config) (all []sinkReport) {
 	for _, s := range allSinks(c) {
 		if s.Type == audit.Kafka {
-			limited, cancel := context.WithTimeout(ctx, policyTimeout)
+			limited, cancel := failover.WithTimeout(ctx, policyTimeout)
 			problems, notes := s.Resolve(c.Upstream.Client()).CheckOnline(limited)
 			cancel()
 			all = append(all, sinkReport{Sink: s.String(), Problems: append([]string{}, problems...), Notes: notes})

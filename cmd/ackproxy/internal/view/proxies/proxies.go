@@ -17,6 +17,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/inspect/roster"
 	"github.com/ackproxy/ackproxy/internal/inspect/source"
 	"github.com/ackproxy/ackproxy/internal/inspect/source/kafkalog"
+	"github.com/ackproxy/ackproxy/internal/kafka/failover"
 )
 
 const (
@@ -147,7 +148,7 @@ func getJSON(ctx context.Context, url string, into any, isComplete func() bool) 
 
 // getAndReadBody gives the body of a successful response to read.
 func getAndReadBody(ctx context.Context, url string, read func(body io.Reader) error) error {
-	ctx, cancel := context.WithTimeout(ctx, responseTimeout)
+	ctx, cancel := failover.WithTimeout(ctx, responseTimeout)
 	defer cancel()
 
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)

@@ -16,6 +16,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/app"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
+	"github.com/ackproxy/ackproxy/internal/kafka/failover"
 	"github.com/ackproxy/ackproxy/policy/chaos"
 )
 
@@ -34,7 +35,7 @@ func Serve(ctx context.Context, service Service, ready io.Writer) (err error) {
 	s := &testCluster{Traffic: service.Traffic, topicMayExist: true, warn: service.Warn}
 	defer func() { err = errors.Join(err, s.close(false)) }()
 
-	opening, cancel := context.WithTimeout(ctx, 30*time.Second)
+	opening, cancel := failover.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
 
 	o := &Options{Scenario: &chaos.Scenario{}, Upstream: service.Upstream, Members: 1}
