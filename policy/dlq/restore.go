@@ -39,6 +39,7 @@ func (r payloadRestorer) Restore(ctx context.Context, spooled *letter.Record) (*
 	info, _ := letter.Read(spooled.Headers)
 	reader := r.policy.source.Reader(info.TopicID, info.Partition)
 	defer reader.Close()
+	reader.Expect(info.Offset, info.Offset)
 
 	record, err := reader.Record(ctx, info.Offset)
 	if source.Temporary(err) || ctx.Err() != nil {

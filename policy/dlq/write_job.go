@@ -127,6 +127,11 @@ func (w *writeJob) produceAll(ctx context.Context) context.Context {
 			reader:         w.policy.source.Reader(p.partition.TopicID, p.partition.Index),
 			recordsExisted: true, // clients acknowledge a gap as a gap
 		}
+		for _, it := range p.items {
+			if it.state == statePending {
+				src.reader.Expect(it.offset, it.lastOffset())
+			}
+		}
 
 		for _, it := range p.items {
 			if it.state != statePending {
