@@ -9,7 +9,6 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"time"
 )
@@ -76,16 +75,10 @@ func newClient(o ClientOptions, extras Extras, reread RereadFunc, now func() tim
 
 func buildClientSnapshot(files *pemFiles, last snapshot, now time.Time) (next snapshot, errs []error) {
 	next = last
-	// Java also takes a key store without a key, and then sends no certificate.
-	isKeyless := errors.Is(files.key.err, errNoKey) && files.key.secrets != Secrets{} && last.pair == nil
-	if files.cert.path != "" && !isKeyless {
-		if pairs, err := files.loadClientKeyPairs(last.validityCheckTime(now), now); err != nil {
-			errs = append(errs, err)
-		} else {
-			byExpiry := func(a, b tls.Certificate) int { return a.Leaf.NotAfter.Compare(b.Leaf.NotAfter) }
-			next.pairs = pairs
-			next.pair = new(slices.MinFunc(pairs, byExpiry))
-		}
+	if keys, err := files.loadClientKeys(last.clientKeys, now); err != nil {
+		errs = append(errs, err)
+	} else {
+		next.clientKeys = keys
 	}
 
 	if trust, err := files.loadTrustStore(); err != nil {
@@ -100,7 +93,6 @@ func buildClientSnapshot(files *pemFiles, last snapshot, now time.Time) (next sn
 		DynamicRecordSizingDisabled: true,
 	}
 
-	next.config.Certificates = next.pairs // a handshake takes the first one whose CA the server names
 	return next, errs
 }
 
@@ -113,7 +105,9 @@ func (c *Client) OnlyPrincipals() bool { return c.options.Cert == "" && c.option
 // Config returns the configuration for one connection, from the current files. host may be empty if a tls.Dialer sets
 // it; a certificate then needs alternative names.
 func (c *Client) Config(host string) *tls.Config {
-	config := c.store.refreshedSnapshot().config.Clone()
+	current := c.store.refreshedSnapshot()
+	config := current.config.Clone()
+	current.clientKeys.addToConfig(config, c.store.now())
 	config.ServerName = cmp.Or(c.options.ServerName, host)
 	if c.onlyTLS13 {
 		config.MinVersion = tls.VersionTLS13

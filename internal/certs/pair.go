@@ -16,6 +16,17 @@ const dateLayout = "2006-01-02 15:04 MST"
 
 // loadKeyPair returns a certificate with its key. It must be valid at the time now; the zero time skips that check.
 func (f *pemFiles) loadKeyPair(usage x509.ExtKeyUsage, now time.Time) (*tls.Certificate, error) {
+	pair, err := f.parseKeyPair()
+	if err != nil {
+		return nil, err
+	}
+	if err := f.checkCertificate(pair.Leaf, usage, now); err != nil {
+		return nil, err
+	}
+	return pair, nil
+}
+
+func (f *pemFiles) parseKeyPair() (*tls.Certificate, error) {
 	chain, err := f.cert.parseCertificates()
 	if err != nil {
 		return nil, err
@@ -29,7 +40,12 @@ func (f *pemFiles) loadKeyPair(usage x509.ExtKeyUsage, now time.Time) (*tls.Cert
 		return nil, f.explainKeyPairError(err)
 	}
 
-	leaf := chain[0]
+	pair.Leaf = chain[0]
+	return &pair, nil
+}
+
+// checkCertificate returns why a certificate cannot be used. The zero time skips the check of its dates.
+func (f *pemFiles) checkCertificate(leaf *x509.Certificate, usage x509.ExtKeyUsage, now time.Time) error {
 	problem := Error{Key: f.cert.settingKey}
 	switch {
 	case !now.IsZero() && now.After(leaf.NotAfter):
@@ -43,24 +59,21 @@ func (f *pemFiles) loadKeyPair(usage x509.ExtKeyUsage, now time.Time) (*tls.Cert
 		problem.Hint = `ask for the usage "server auth"`
 	case usage == x509.ExtKeyUsageClientAuth && !allowsKeyUsage(leaf, usage):
 		problem.Problem = "is not for clients"
-		problem.Hint = `ask for the usage "client auth"`
+		problem.Hint = ClientUsageHint
 	default:
-		pair.Leaf = leaf
-		return &pair, nil
+		return nil
 	}
 
 	problem.Problem = "the certificate in " + f.cert.path + " " + problem.Problem
-	return nil, &problem
+	return &problem
 }
 
-// loadClientKeyPairs is like loadKeyPair, for a key store that may have several keys. It leaves out the keys that are
-// not usable now, unless there is no other.
-func (f *pemFiles) loadClientKeyPairs(validAt, now time.Time) (pairs []tls.Certificate, err error) {
-	const usage = x509.ExtKeyUsageClientAuth
+// loadStoredKeyPairs returns all keys of a key store, whatever their dates and usages are.
+func (f *pemFiles) loadStoredKeyPairs() (pairs []tls.Certificate, err error) {
 	if f.cert.path == f.key.path {
 		for entry := range bytes.SplitSeq(f.key.data, []byte(keyEntrySeparator)) {
 			one := pemFiles{cert: pemFile{data: reorderChainLeafFirst(entry)}, key: pemFile{data: entry}}
-			if pair, err := one.loadKeyPair(usage, now); err == nil {
+			if pair, err := one.parseKeyPair(); err == nil {
 				pairs = append(pairs, *pair)
 			}
 		}
@@ -70,7 +83,7 @@ func (f *pemFiles) loadClientKeyPairs(validAt, now time.Time) (pairs []tls.Certi
 		return pairs, nil
 	}
 
-	pair, err := f.loadKeyPair(usage, validAt)
+	pair, err := f.parseKeyPair()
 	if err != nil {
 		return nil, err
 	}

@@ -20,9 +20,9 @@ const (
 // snapshot is the configuration for new connections. It never changes.
 type snapshot struct {
 	config       *tls.Config
-	pair         *tls.Certificate  // nil for a client without a certificate
-	pairs        []tls.Certificate // only for a client; pair is the one that expires first
-	missingNames []string          // names that the certificate should have, but lacks
+	pair         *tls.Certificate // only for a server
+	clientKeys   clientKeys
+	missingNames []string // names that the certificate should have, but lacks
 	trust        trustStore
 }
 
@@ -33,6 +33,14 @@ func (s *snapshot) validityCheckTime(now time.Time) time.Time {
 		return time.Time{}
 	}
 	return now
+}
+
+// firstExpiringPair returns the certificate in use that expires first, or nil.
+func (s *snapshot) firstExpiringPair(now time.Time) *tls.Certificate {
+	if offered := s.clientKeys.offeredAt(now); len(offered) > 0 {
+		return new(slices.MinFunc(offered, compareExpiry))
+	}
+	return s.pair
 }
 
 // Status describes the current state, for metrics and warnings.
@@ -87,7 +95,7 @@ func (s *reloadingStore) refreshedStatus() Status {
 	defer s.mu.Unlock()
 	s.reloadIfChanged()
 	status := Status{Problems: slices.Clone(s.problems)}
-	if pair := s.current.Load().pair; pair != nil {
+	if pair := s.current.Load().firstExpiringPair(s.now()); pair != nil {
 		status.Expires = pair.Leaf.NotAfter
 	}
 	return status
@@ -137,9 +145,18 @@ func (s *reloadingStore) reportNewProblems(now time.Time) {
 
 // expiryAndNameProblems returns the problems of the certificate and the revocation list in use.
 func (s *snapshot) expiryAndNameProblems(files *pemFiles, now time.Time) (problems []error) {
-	if s.pair != nil {
-		from := s.pair.Leaf.NotBefore
-		until := s.pair.Leaf.NotAfter
+	if s.clientKeys.isServerOnly {
+		problems = append(problems, &Error{
+			Key: files.cert.settingKey,
+			Problem: "the certificate in " + files.cert.path +
+				" is not for clients, so connections fail if a broker asks for a certificate",
+			Hint: "remove the key store, or " + ClientUsageHint,
+		})
+	}
+
+	if pair := s.firstExpiringPair(now); pair != nil {
+		from := pair.Leaf.NotBefore
+		until := pair.Leaf.NotAfter
 		switch date := until.UTC().Format(dateLayout); {
 		case now.After(until):
 			problem := "the certificate in use expired on " + date + ", so connections fail"

@@ -93,6 +93,12 @@ func (d *diagnoser) diagnoseFromError(address string, err error) *SecurityError 
 			Problem: "cannot be verified: " + certs.Explain(err),
 			Hint:    d.formatSettingHint("the brokers' trust store", "tls.ca or tls.server_name"),
 		}
+	case errors.Is(err, certs.ErrNoClientKey):
+		return &SecurityError{
+			Address: address,
+			Problem: "asks for a TLS client certificate, and the key store's certificate is not for clients",
+			Hint:    certs.ClientUsageHint + ", or remove the key store if a certificate is optional",
+		}
 	case isTLSAlert(err) && strings.Contains(err.Error(), "certificate") && !hasCertificate:
 		return &SecurityError{
 			Address: address,
