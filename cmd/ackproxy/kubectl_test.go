@@ -23,7 +23,15 @@ pod() {
 if [[ $* == *context=sso* ]]; then # a login helper's browser inherits standard error, and outlives kubectl
   while kill -0 $PPID 2>/dev/null; do sleep 0.2; done >/dev/null &
 fi
+in_pod() {
+  while [ "$1" != /ackproxy ]; do shift; done
+  ./ackproxy "${@:2}" || { status=$?; echo "command terminated with exit code $status" >&2; exit $status; }
+}
 case "$*" in
+  *context=old-image*exec*version*) exec ./ackproxy version --output=json ;;
+  *context=cut-once*exec*version*) in_pod "$@" ;;
+  *context=cut-and-down*exec*version*) exit 1 ;;
+  *context=cut*exec* | *context=old-image*exec*) ;;
   *namespace=empty*) ;;
   *context=guest*exec*) echo 'Error from server (Forbidden): pods "x" is forbidden: User "guest" cannot' >&2; exit 1 ;;
   *context=expired*podtemplates*) printf '{"template":{"spec":{"larger than a pipe":"%200000s"}}}' '' ;;
@@ -36,7 +44,8 @@ case "$*" in
   *'/ackproxy status'*) echo '{"proxies":[{"name":"billing-0","groups":["billing"]},{"name":"mail-0","groups":["mail"]}]}' ;;
   *--records=-*) cat; echo 'command terminated with exit code 3' >&2; exit 3 ;;
   *'dlq show'*) kill -INT $PPID; exec cat ;;
-  *' -') while [ "$1" != /ackproxy ]; do shift; done; shift; exec ./ackproxy "$@" ;;
+  *' -') in_pod "$@" ;;
+  *success_status*) echo 'command terminated with exit code 100' >&2; exit 100 ;;
 esac
 `
 
@@ -83,6 +92,10 @@ func TestKubectlPlugin(t *testing.T) {
 		{args: "status --chart-namespace empty", status: 125, output: "live.enabled"},
 		{args: "dlq redrive --chart-namespace empty", status: 125, output: "operator.enabled"},
 		{args: "dlq redrive --context expired", status: 125, output: "could not create pods"},
+		{args: "dlq redrive --context cut-once", status: 125, output: "run the command again", call: "delete pod"},
+		{args: "dlq redrive --context cut-always", status: 125, output: "run the command again"},
+		{args: "report --context cut-and-down", status: 125, output: "may not have finished"},
+		{args: "dlq redrive --context old-image"},
 		{args: "status --context guest", status: 125, output: "create pods/exec"},
 	} {
 		t.Run(c.args, func(t *testing.T) {
@@ -107,5 +120,15 @@ func TestKubectlPlugin(t *testing.T) {
 				t.Errorf("got the calls\n%s\nwant %q", calls, c.call)
 			}
 		})
+	}
+}
+
+func TestOlderPluginGetsExitCodeZero(t *testing.T) {
+	t.Parallel()
+	program, err := gateway.Program()
+	mustSucceed(t, err)
+
+	if out, err := exec.Command(program, "--kubectl-session={}", "version").Output(); err != nil || len(out) == 0 {
+		t.Errorf("got %v and %q, want the exit code 0 and the version", err, out)
 	}
 }

@@ -34,7 +34,7 @@ type execTarget struct {
 }
 
 func (i *invocation) runInPod(ctx context.Context) error {
-	session := session{Kubectl: suggest.Kubectl{Flags: i.pluginFlags}}
+	session := session{Kubectl: suggest.Kubectl{Flags: i.pluginFlags}, SuccessStatus: statusSuccessInPod}
 	input, err := i.redirectInputToStdin(&session)
 	if err != nil {
 		return err
@@ -140,20 +140,14 @@ func (i *invocation) execInContainer(ctx context.Context, t execTarget, s sessio
 		s.StopsAtEOF = true
 	}
 
-	encoded, err := json.Marshal(s)
-	if err != nil {
-		return err
-	}
-
-	program := []string{"--", "/ackproxy", sessionFlag + string(encoded)}
-	cmd := i.kubectlCmd(ctx, i.chartNamespace, slices.Concat(options, program, i.args)...)
+	cmd := i.kubectlCmd(ctx, i.chartNamespace, slices.Concat(options, s.asArguments(), i.args)...)
 	cmd.Stdin = input
 	cmd.Stdout = os.Stdout
-	return i.awaitExit(cmd, t)
+	return i.awaitExit(ctx, cmd, t)
 }
 
 // awaitExit tells the exit code of the command from a failure of kubectl.
-func (i *invocation) awaitExit(cmd *exec.Cmd, t execTarget) error {
+func (i *invocation) awaitExit(ctx context.Context, cmd *exec.Cmd, t execTarget) error {
 	reader, writer := io.Pipe()
 	cmd.Stderr = writer
 	result := make(chan error, 1)
@@ -165,8 +159,13 @@ func (i *invocation) awaitExit(cmd *exec.Cmd, t execTarget) error {
 	lastMessage, commandHasExited := relayKubectlStderr(reader)
 
 	switch err := <-result; {
-	case err == nil:
+	case cmd.ProcessState.ExitCode() == statusSuccessInPod:
 		return nil
+	case err == nil && i.imageIgnoresSuccessStatus(ctx, t):
+		return nil
+	case err == nil:
+		return fmt.Errorf("the connection to %s ended without a result, so the command may not have finished "+
+			"(run the command again)", t.object)
 	case strings.Contains(lastMessage, "unknown flag: "+strings.TrimSuffix(sessionFlag, "=")):
 		return errOldImage
 	case commandHasExited:
@@ -181,6 +180,21 @@ func (i *invocation) awaitExit(cmd *exec.Cmd, t execTarget) error {
 		return fmt.Errorf("the command in %s has no result (see: %s)",
 			t.object, i.suggestKubectlCommand("describe", "pods"))
 	}
+}
+
+// imageIgnoresSuccessStatus reports whether the pod has shown that it runs 0.11.0, whose success is the exit code 0.
+// Only that release runs the command of a probe. The evidence is its output, because this connection may be cut too.
+func (i *invocation) imageIgnoresSuccessStatus(ctx context.Context, t execTarget) bool {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+
+	probe := session{IsProbe: true}
+	options := []string{"exec", t.object, "--container=" + t.container.Name}
+	args := slices.Concat(options, probe.asArguments(), []string{"version", "--output=json"})
+	out, err := cli.SubprocessOutput(i.kubectlCmd(ctx, i.chartNamespace, args...))
+
+	var build struct{ Version string }
+	return err == nil && json.Unmarshal(out, &build) == nil && build.Version != ""
 }
 
 // relayKubectlStderr copies kubectl's standard error, except the line in which kubectl repeats the command's exit code.

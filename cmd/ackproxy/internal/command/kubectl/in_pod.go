@@ -1,6 +1,7 @@
 package kubectl
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -32,6 +33,16 @@ const (
 type session struct {
 	suggest.Kubectl
 	StopsAtEOF bool `json:"stops_at_eof,omitempty"` // standard input has no data, and ends when the user has gone
+
+	// 0.11.0 neither sends nor reads the following fields.
+	SuccessStatus int  `json:"success_status,omitempty"` // the exit code in place of 0
+	IsProbe       bool `json:"probe,omitempty"`          // exit without running the command
+}
+
+// asArguments returns the arguments of kubectl exec that precede the command.
+func (s *session) asArguments() []string {
+	encoded, _ := json.Marshal(s) // it has only texts, numbers and booleans
+	return []string{"--", "/ackproxy", sessionFlag + string(encoded)}
 }
 
 // IsInPod reports whether the plugin or the chart has started this process, with these arguments.
@@ -68,12 +79,16 @@ func RunInPod(root *cobra.Command, args []string) int {
 		s.Flags = []string{"--chart-namespace", namespace}
 	}
 
+	if s.IsProbe {
+		return 0
+	}
+
 	suggest.UseKubectl(s.Kubectl)
 	status := cli.Execute(root, args, os.Stdin, os.Stdout, os.Stderr)
 	if podShutdown.hasBegun.Load() { // an interrupted command must not pass for a complete one
 		return statusTerminated
 	}
-	return status
+	return cmp.Or(status, s.SuccessStatus)
 }
 
 func (s *session) decodeAndStart(encoded string) error {

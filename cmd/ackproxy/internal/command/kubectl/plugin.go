@@ -22,6 +22,9 @@ import (
 const (
 	statusNoResult    = 125 // as in beside.sh
 	statusInterrupted = 130
+
+	// statusSuccessInPod stands for 0, because kubectl exec also exits with 0 when its connection is cut.
+	statusSuccessInPod = 100
 )
 
 const usage = `Run ackproxy's commands for the sidecars of the chart ackproxy-inject.
@@ -39,7 +42,7 @@ Examples:
   kubectl ackproxy pause billing -n shop
   kubectl ackproxy dlq redrive --topic dlq.orders --dry-run
 ` + flagsHelp + `
-The exit code is the command's own, or 125 if it could not be started.
+The exit code is the command's own, or 125 if it could not be started or has no result.
 `
 
 const flagsHelp = `
