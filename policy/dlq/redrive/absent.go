@@ -24,9 +24,6 @@ var absenceErrors = [...]error{
 	absenceTimestamp: errors.New("the timestamp suggests that another record has this offset now"),
 }
 
-// maxNamedMarkers limits the ranges without a record that are named for a partition. Each transaction leaves one.
-const maxNamedMarkers = 20
-
 type absentKey struct {
 	partition int32
 	reason    absenceReason
@@ -83,11 +80,7 @@ func (r *sourceReplayer) reportAbsentRanges() {
 		return cmp.Or(cmp.Compare(a.partition, b.partition), cmp.Compare(a.reason, b.reason))
 	})
 	for _, key := range keys {
-		skipped := slices.Collect(r.absent[key].All())
-		if key.reason == absenceNoRecord {
-			skipped = skipped[:min(len(skipped), maxNamedMarkers)]
-		}
-		for _, offsets := range skipped {
+		for offsets := range r.absent[key].All() {
 			name := fmt.Sprintf("%s/%d/%d", r.Reread, key.partition, offsets.First)
 			if offsets.Last > offsets.First {
 				name += fmt.Sprintf("-%d", offsets.Last)

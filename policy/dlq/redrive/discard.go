@@ -59,6 +59,7 @@ type discarder struct {
 	result  DiscardResult
 	client  *kafkaread.Client
 	catalog *catalog
+	history *historyLog
 	pending []*kgo.Record // entries that are not written yet
 
 	unchecked []*deadLetter // dead letters whose record must be checked in the topic Reread
@@ -114,6 +115,9 @@ func (d *discarder) readHistory(ctx context.Context) (err error) {
 	if denied != nil || (!d.DryRun && !log.writable) {
 		return historyRequiredError("a discard", cmp.Or[error](denied, kerr.TopicAuthorizationFailed))
 	}
+
+	d.history = log
+	log.loadConfigs(ctx)
 	return log.readToEnd(ctx, false, d.catalog.addHistoryEntry)
 }
 
@@ -146,7 +150,7 @@ func (d *discarder) queueDiscardEntry(dead *deadLetter) {
 
 func (d *discarder) writePendingEntries(ctx context.Context) error {
 	if !d.DryRun {
-		if err := produceHistoryEntries(ctx, d.client.Client, d.pending); err != nil {
+		if err := d.history.produceEntries(ctx, d.client.Client, d.pending); err != nil {
 			return fmt.Errorf("write the discards: %w", err)
 		}
 	}

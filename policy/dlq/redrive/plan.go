@@ -9,9 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/ackproxy/ackproxy/internal/kafka/kafkaclient"
 	"github.com/ackproxy/ackproxy/policy/dlq/internal/history"
 	"github.com/ackproxy/ackproxy/policy/dlq/letter"
 )
@@ -90,9 +88,8 @@ func (r *redriver) openHistory(ctx context.Context) error {
 		return nil
 	}
 
-	// only for the warning
-	configs, _ := kafkaclient.Configs(ctx, r.client, kmsg.ConfigResourceTypeTopic, history.Topic)
-	if cleanup := configs["cleanup.policy"]; cleanup != "" && !strings.Contains(cleanup, "compact") {
+	h.loadConfigs(ctx)
+	if cleanup := h.configs["cleanup.policy"]; cleanup != "" && !strings.Contains(cleanup, "compact") {
 		r.warnOnce("the topic " + history.Topic +
 			" forgets what was replayed when its retention ends: set cleanup.policy=compact")
 	}

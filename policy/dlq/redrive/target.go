@@ -57,10 +57,7 @@ func (r *redriver) lookupTargetTopic(ctx context.Context, name string) (*targetT
 		return nil, fmt.Errorf("look up topic %q: %w", name, err)
 	}
 
-	if n, err := strconv.Atoi(configs["max.message.bytes"]); err == nil {
-		if segment, err := strconv.Atoi(configs["segment.bytes"]); err == nil { // a batch must fit into one segment
-			n = min(n, segment)
-		}
+	if n, isKnown := topicBatchLimit(configs); isKnown {
 		t.maxBytes = min(n, maxBatchBytes)
 		r.batchBytes = min(r.batchBytes, n)
 	}
@@ -72,6 +69,18 @@ func (r *redriver) lookupTargetTopic(ctx context.Context, name string) (*targetT
 
 	r.targets[name] = t
 	return t, nil
+}
+
+// topicBatchLimit returns the size of the largest batch that a topic with these settings accepts.
+func topicBatchLimit(configs map[string]string) (bytes int, isKnown bool) {
+	bytes, err := strconv.Atoi(configs["max.message.bytes"])
+	if err != nil {
+		return 0, false
+	}
+	if segment, err := strconv.Atoi(configs["segment.bytes"]); err == nil { // a batch must fit into one segment
+		bytes = min(bytes, segment)
+	}
+	return bytes, true
 }
 
 // checkTargetsStillExist returns an error if a target of a selection was deleted after it was looked up. The errors of

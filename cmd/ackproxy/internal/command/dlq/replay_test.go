@@ -108,3 +108,15 @@ func TestInspectFindsConfiguredNames(t *testing.T) {
 		clitest.Cluster(t, kfake.SeedTopics(1, "pay", "pay-dlt")), t.TempDir()))
 	wantOutput(t, "", "inspect -c "+file, 0, "no dead letters in pay-dlt\n")
 }
+
+func TestSkippedRecordsGiveBoundedOutput(t *testing.T) {
+	var list strings.Builder
+	for i := range 500 {
+		fmt.Fprintf(&list, `{"topic":"orders","topic_id":"AQAAAAAAAAAAAAAAAAAAAA","partition":%d,"first":0,"last":0}`+"\n", i)
+	}
+	r := wantOutput(t, list.String(), "redrive --records - --reread orders --bootstrap "+withLetters(t, 0), 1,
+		"orders/0/0 is skipped", "480 more skipped", "500 skipped")
+	if got := strings.Count(r.Err, " is skipped"); got != 20 {
+		t.Errorf("got %d named records, want 20", got)
+	}
+}

@@ -137,3 +137,33 @@ func noDeadLettersError(cmd *cobra.Command, topic string) error {
 	return cli.Failed(fmt.Errorf("none of the records read from %s is a dead letter (%s lists the dead-letter topics)",
 		topic, suggestDLQCommand(cmd, "inspect")))
 }
+
+// Limits for the lines that name skipped records. A frequent cause must not hide a rare one.
+const (
+	maxSkipLinesPerCause = 20
+	maxSkipLines         = 200
+)
+
+// skipPrinter names the first records and ranges that a redrive skips.
+type skipPrinter struct {
+	out            io.Writer
+	linesByCause   map[string]int
+	lines, unnamed int
+}
+
+func (p *skipPrinter) printOrCount(id string, err error) {
+	cause := err.Error()
+	if p.lines == maxSkipLines || p.linesByCause[cause] == maxSkipLinesPerCause {
+		p.unnamed++
+		return
+	}
+	p.lines++
+	p.linesByCause[cause]++
+	fmt.Fprintf(p.out, "%s is skipped: %s\n", term.Visible(id), cause)
+}
+
+func (p *skipPrinter) printUnnamedCount() {
+	if p.unnamed > 0 {
+		fmt.Fprintf(p.out, "%d more skipped records or ranges are not named\n", p.unnamed)
+	}
+}
