@@ -26,6 +26,8 @@ type DiscardOptions struct {
 
 	Progress func(done, total int64) // called with offsets of the dead-letter topic; may be nil
 	Warn     func(string)            // may be nil
+	// Discarded is called for each record once its discard is written, or would be in a dry run. It may be nil.
+	Discarded func(Replay)
 }
 
 // DiscardResult says what Discard has done, or would do.
@@ -60,7 +62,7 @@ type discarder struct {
 	client  *kafkaread.Client
 	catalog *catalog
 	history *historyLog
-	pending []*kgo.Record // entries that are not written yet
+	pending []history.Entry // entries that are not written yet
 
 	unchecked []*deadLetter // dead letters whose record must be checked in the topic Reread
 }
@@ -145,13 +147,23 @@ func (d *discarder) queueDiscardEntry(dead *deadLetter) {
 	entry.Group = dead.Group
 	entry.Value = cmp.Or(dead.Time, d.now).UnixMilli()
 	d.catalog.addDiscard(&entry)
-	d.pending = append(d.pending, entry.Record())
+	d.pending = append(d.pending, entry)
 }
 
 func (d *discarder) writePendingEntries(ctx context.Context) error {
 	if !d.DryRun {
-		if err := d.history.produceEntries(ctx, d.client.Client, d.pending); err != nil {
+		records := make([]*kgo.Record, len(d.pending))
+		for i := range d.pending {
+			records[i] = d.pending[i].Record()
+		}
+		if err := d.history.produceEntries(ctx, d.client.Client, records); err != nil {
 			return fmt.Errorf("write the discards: %w", err)
+		}
+	}
+
+	if d.Discarded != nil {
+		for i := range d.pending {
+			d.Discarded(newReplay(&d.pending[i]))
 		}
 	}
 	d.result.Discarded += int64(len(d.pending))

@@ -27,6 +27,21 @@ type Replay struct {
 	DiscardedFor string
 }
 
+func newReplay(entry *history.Entry) Replay {
+	replay := Replay{Topic: entry.Topic, TopicID: entry.TopicID, Partition: entry.Partition, Offset: entry.Offset}
+	switch entry.Kind {
+	case history.Replayed:
+		replay.Target = entry.Target
+		replay.Time = time.UnixMilli(entry.Value)
+	case history.Discarded:
+		replay.DiscardedFor = entry.Group
+		replay.Time = time.UnixMilli(entry.Value)
+	case history.NoRecord:
+		replay.NoRecord = entry.Value
+	}
+	return replay
+}
+
 // firstContactTimeout is short, because a reader of the audit log often cannot reach the cluster of the records.
 const firstContactTimeout = 10 * time.Second
 
@@ -53,21 +68,10 @@ func ReadReplays(ctx context.Context, opts []kgo.Opt, each func(Replay), warn fu
 
 	log.topic.SkipOffline()
 	err = log.readToEnd(ctx, false, func(entry *history.Entry) {
-		replay := Replay{Topic: entry.Topic, TopicID: entry.TopicID, Partition: entry.Partition, Offset: entry.Offset}
-		switch {
-		case entry.Kind == history.Replayed:
-			replay.Target = entry.Target
-			replay.Time = time.UnixMilli(entry.Value)
-		case entry.Kind == history.Discarded && entry.Group != "":
-			replay.DiscardedFor = entry.Group
-			replay.Time = time.UnixMilli(entry.Value)
-		case entry.Kind == history.NoRecord && entry.Value > 0:
-			replay.NoRecord = entry.Value
-		default:
-			return
+		replay := newReplay(entry)
+		if entry.Kind == history.Replayed || replay.DiscardedFor != "" || replay.NoRecord > 0 {
+			each(replay)
 		}
-
-		each(replay)
 	})
 	return cmp.Or(err, log.topic.Unread())
 }

@@ -14,6 +14,9 @@ import (
 	"github.com/ackproxy/ackproxy/policy/dlq/redrive"
 )
 
+// maxNamedDiscards is enough to notice a filter that has chosen the wrong records.
+const maxNamedDiscards = 10
+
 func newDiscardCmd() *cobra.Command {
 	var flags dlqFlags
 	var format cli.OutputFormat
@@ -26,6 +29,7 @@ func newDiscardCmd() *cobra.Command {
 		Long: `Record in the topic ackproxy-redrive.history that the matching dead letters need no replay, for
 example because you have repaired their records by hand. The command deletes nothing, and commits no
 offsets. It needs --filter or --all. Start with --dry-run, or with "dlq show" and the same filters.
+The text output names the first ten source records, as TOPIC/PARTITION/OFFSET.
 
 A discard applies to a source record in one group. So it also covers duplicates of the dead letter,
 and "dlq redrive" with --reread or --records. Another group's dead letter of the record is still
@@ -49,7 +53,7 @@ Exit codes:
 	cmd.Flags().StringVar(&o.Reread, "reread", "",
 		"filter by the keys and headers in this source `TOPIC` if dead letters lack them")
 	cmd.Flags().BoolVar(&all, "all", false, "discard all dead letters that the topic has now")
-	cmd.Flags().BoolVar(&o.DryRun, "dry-run", false, "only count what would be discarded")
+	cmd.Flags().BoolVar(&o.DryRun, "dry-run", false, "only show what would be discarded")
 
 	cmd.RunE = func(cmd *cobra.Command, _ []string) (err error) {
 		o.Topic, err = requireSingleTopic(cmd, topics)
@@ -107,13 +111,19 @@ func runDiscard(cmd *cobra.Command, format cli.OutputFormat, o redrive.DiscardOp
 	count := newProgressLine(cmd, "records read:")
 	o.Progress = count.update
 	o.Warn = newWarningPrinter(cmd)
+	var named []redrive.Replay
+	o.Discarded = func(discard redrive.Replay) {
+		if len(named) < maxNamedDiscards {
+			named = append(named, discard)
+		}
+	}
 	result, err := redrive.Discard(ctx, o)
 	count.finishLine()
 
 	if format == cli.FormatJSON {
 		err = cmp.Or(err, cli.WriteJSON(cmd.OutOrStdout(), result))
 	} else if err == nil || result.Read > 0 {
-		printDiscardResult(cmd.OutOrStdout(), result)
+		printDiscardResult(cmd.OutOrStdout(), result, named)
 	}
 
 	switch {
@@ -130,12 +140,17 @@ func runDiscard(cmd *cobra.Command, format cli.OutputFormat, o redrive.DiscardOp
 	return nil
 }
 
-func printDiscardResult(out io.Writer, result redrive.DiscardResult) {
+func printDiscardResult(out io.Writer, result redrive.DiscardResult, named []redrive.Replay) {
 	verb := "discarded"
 	if result.DryRun {
 		verb = "would be discarded"
 	}
 	fmt.Fprintf(out, "%s: %d records read, %d %s\n", result.Topic, result.Read, result.Discarded, verb)
+	for _, discard := range named {
+		fmt.Fprintf(out, "  %s for group %s\n",
+			formatSourceRecord(discard.Topic, discard.Partition, discard.Offset), visibleOrDash(discard.DiscardedFor))
+	}
+	printCountIfPositive(out, result.Discarded-int64(len(named)), "more "+verb)
 	printCountIfPositive(out, result.Filtered, "not chosen by the filter")
 	printCountIfPositive(out, result.Duplicates, "already covered by a discard of the same record and group")
 	printCountIfPositive(out, result.Unreadable, "skipped: not dead letters, or written by a newer ackproxy")

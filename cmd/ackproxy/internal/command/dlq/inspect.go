@@ -104,6 +104,7 @@ Filters, as in --filter topic=orders (a dead letter must match all of them):
   template                                      a message with <*>, as "dlq inspect" shows it
   partition, offset, hops                       a number
   older, newer                                  a duration, as in 12h or 7d
+topic, partition and offset mean the source record, not the place of its dead letter in the DLQ.
 For one of several values, add .in to the name: --filter key.in=a,b. Quote values as in CSV.
 To exclude dead letters, write != as in --filter key!=a or --filter key.in!=a,b. A dead letter without
 a payload matches neither key=a nor key!=a, unless --reread reads its record.
@@ -122,9 +123,11 @@ type inspection struct {
 	summary        redrive.Summary
 	outputErr      error // error while writing the output
 
-	showsPayloads bool // the command is "dlq show"
-	limit, shown  int  // numbers of dead letters; a limit of 0 means all
-	truncated     bool // more dead letters match than the limit allows
+	showsPayloads bool     // the command is "dlq show"
+	limit, shown  int      // numbers of dead letters; a limit of 0 means all
+	truncated     bool     // the limit has stopped the reading
+	matched       int      // dead letters that have matched so far
+	deferred      []string // the texts of at most limit handled dead letters
 }
 
 // run reads the spool and the topics. If one of them fails, it still shows the other.
@@ -134,6 +137,7 @@ func (i *inspection) run(location dlqLocation, spool string) error {
 		err = errors.Join(err, i.readTopics(location))
 	}
 	if i.showsPayloads {
+		i.printDeferredDeadLetters()
 		i.printShowSummary(err == nil)
 	} else if i.outputErr == nil && !i.listsEach {
 		i.outputErr = i.printSummary(err == nil)
@@ -226,7 +230,7 @@ func (i *inspection) readTopics(location dlqLocation) (err error) {
 	err = redrive.Read(ctx, location.opts, i.topics, func(r *kgo.Record) {
 		l, isDeadLetter, matchesFilter := history.Inspect(r, i.filter, time.Now())
 		willPrint := isDeadLetter && matchesFilter && (i.showsPayloads || i.listsEach)
-		if willPrint && term.IsTerminal(i.cmd.OutOrStdout()) {
+		if willPrint && !i.shouldDefer(&l) && term.IsTerminal(i.cmd.OutOrStdout()) {
 			count.hide()
 		}
 		i.countOrPrintDeadLetter(&l, r, isDeadLetter, matchesFilter)

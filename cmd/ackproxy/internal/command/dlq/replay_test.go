@@ -2,6 +2,7 @@ package dlq
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -24,7 +25,8 @@ func wantOutput(t *testing.T, stdin, args string, status int, parts ...string) c
 
 func TestShowDiscardAndReplay(t *testing.T) {
 	at := " --topic dlq.orders --bootstrap " + withLetters(t, 12)
-	shown := wantOutput(t, "", "show"+at, 0, "origin   orders/0/9", "key      (null)", "client_reject", "the first 10")
+	shown := wantOutput(t, "", "show"+at, 0, "\norders/0/9, dead letter at dlq.orders/0/9\n",
+		"key      (null)", "client_reject", "the first 10")
 	if got := strings.Count(shown.Out, "value    secret"); got != 10 {
 		t.Errorf("got %d values, want 10", got)
 	}
@@ -32,8 +34,8 @@ func TestShowDiscardAndReplay(t *testing.T) {
 		`"key_base64":null,"value":"secret","value_base64":"c2VjcmV0"`)
 
 	wantOutput(t, "", "discard"+at, 2, "--all")
-	wantOutput(t, "", "discard --all --dry-run"+at, 0, "12 would be discarded")
-	wantOutput(t, "", "discard --filter offset=3"+at, 0, " 1 discarded")
+	wantOutput(t, "", "discard --all --dry-run"+at, 0, "12 would be discarded", "orders/0/9 for", " 2 more would")
+	wantOutput(t, "", "discard --filter offset=3"+at, 0, " 1 discarded\n  orders/0/3 for group billing\n")
 	wantOutput(t, "", "inspect -o json"+at, 0, `"discarded":1`, `"topic=orders"`)
 	wantOutput(t, "", "redrive --limit 2"+at, 0, " 2 replayed", "stopped at --limit")
 	wantOutput(t, "", "redrive"+at, 0, " 9 replayed", "1 discarded")
@@ -118,5 +120,26 @@ func TestSkippedRecordsGiveBoundedOutput(t *testing.T) {
 		"orders/0/0 is skipped", "480 more skipped", "500 skipped")
 	if got := strings.Count(r.Err, " is skipped"); got != 20 {
 		t.Errorf("got %d named records, want 20", got)
+	}
+}
+
+func TestShowPrintsOpenDeadLettersFirst(t *testing.T) {
+	at := " --topic dlq.orders --bootstrap " + withLetters(t, 6)
+	wantOutput(t, "", "redrive --limit 3"+at, 0, " 3 replayed")
+	wantOutput(t, "", "discard --filter offset=4"+at, 0, " 1 discarded")
+
+	offsetPattern := regexp.MustCompile(`(?m)(?:^orders/0/|"source_offset":)(\d)`)
+	for flags, want := range map[string]string{
+		"--limit 1": "3", "--limit 2": "35", "--limit 3": "350", "--limit 6": "350124",
+		"--limit 0": "012345", "--limit 3 -o json": "012",
+	} {
+		r := wantOutput(t, "", "show "+flags+at, 0, "secret")
+		got := ""
+		for _, match := range offsetPattern.FindAllStringSubmatch(r.Out, -1) {
+			got += match[1]
+		}
+		if isCut := len(want) < 6; got != want || strings.Contains(r.Err, "--limit 0 prints all") != isCut {
+			t.Errorf("%s: got the offsets %s and %q, want %s, and a hint only if some are left out", flags, got, r.Err, want)
+		}
 	}
 }

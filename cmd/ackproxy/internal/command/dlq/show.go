@@ -30,8 +30,12 @@ func newShowCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "show",
 		Short: "Print dead letters with their keys, headers and values",
-		Long: `Print the origin, reason, key, original headers and value of the first ten matching dead letters.
+		Long: `Print the reason, key, original headers and value of ten matching dead letters. Each heading begins
+with the source record, as TOPIC/PARTITION/OFFSET. The filters with these names mean that record.
 The command reads the same topics and spool as "dlq inspect", partition by partition.
+
+Open dead letters come before replayed, discarded and accepted dead letters, if the command can read
+the topic ackproxy-redrive.history. -o json and --limit 0 keep the order in which they are read.
 
 Text with control characters is quoted and escaped, binary data is shown as hex, and fields are cut
 after 16 KiB. -o json is lossless: key_base64 and value_base64 have the exact bytes, or null. Valid
@@ -77,14 +81,50 @@ type shownDeadLetter struct {
 	Headers []keyValue `json:"headers"`
 }
 
-// showDeadLetter prints a dead letter, or stops the reading if the limit is reached.
+// showDeadLetter prints a dead letter, defers it behind the open ones, or stops the reading if the limit is reached.
 func (i *inspection) showDeadLetter(l *redrive.Letter, record *kgo.Record) error {
+	i.matched++
 	if i.limit > 0 && i.shown == i.limit {
 		i.truncated = true
 		return nil
 	}
-	i.shown++
 
+	if i.format == cli.FormatJSON {
+		i.shown++
+		return cli.WriteJSON(i.cmd.OutOrStdout(), newShownDeadLetter(l, record))
+	}
+	if !i.shouldDefer(l) {
+		return i.printShownText(newShownDeadLetter(l, record).formatText())
+	}
+	if i.shown+len(i.deferred) < i.limit { // as text, because the record would keep its fetch response in memory
+		i.deferred = append(i.deferred, newShownDeadLetter(l, record).formatText())
+	}
+	return nil
+}
+
+// shouldDefer reports whether a dead letter is printed only if the open dead letters leave room for it.
+func (i *inspection) shouldDefer(l *redrive.Letter) bool {
+	isHandled := l.ReturnedTo != "" || l.Discarded || l.Accepted
+	return isHandled && i.limit > 0 && i.format != cli.FormatJSON
+}
+
+func (i *inspection) printDeferredDeadLetters() {
+	for _, text := range i.deferred {
+		if i.shown < i.limit && i.outputErr == nil {
+			i.outputErr = i.printShownText(text)
+		}
+	}
+}
+
+func (i *inspection) printShownText(text string) error {
+	i.shown++
+	if _, err := fmt.Fprintln(i.cmd.OutOrStdout(), text); err != nil {
+		return cli.Failed(err)
+	}
+	return nil
+}
+
+func newShownDeadLetter(l *redrive.Letter, record *kgo.Record) *shownDeadLetter {
 	var headers []policy.RecordHeader
 	for _, h := range record.Headers {
 		headers = append(headers, policy.RecordHeader(h))
@@ -97,14 +137,12 @@ func (i *inspection) showDeadLetter(l *redrive.Letter, record *kgo.Record) error
 	for _, h := range letter.Original(headers) {
 		shown.Headers = append(shown.Headers, keyValueAsTextAndBase64([]byte(h.Key), h.Value))
 	}
+	return &shown
+}
 
-	if i.format == cli.FormatJSON {
-		return cli.WriteJSON(i.cmd.OutOrStdout(), shown)
-	}
-	if _, err := fmt.Fprintln(i.cmd.OutOrStdout(), shown.formatText()); err != nil {
-		return cli.Failed(err)
-	}
-	return nil
+// formatSourceRecord names a record by the values that the filters topic, partition and offset compare.
+func formatSourceRecord(topic string, partition int32, offset int64) string {
+	return fmt.Sprintf("%s/%d/%d", visibleOrDash(topic), partition, offset)
 }
 
 func (l *shownDeadLetter) formatText() string {
@@ -115,8 +153,8 @@ func (l *shownDeadLetter) formatText() string {
 		}
 	}
 
-	fmt.Fprintln(&out, formatDeadLetterLocation(l.Letter))
-	printField("origin", fmt.Sprintf("%s/%d/%d", visibleOrDash(l.Topic), l.SourcePartition, l.SourceOffset))
+	fmt.Fprintf(&out, "%s, dead letter at %s\n",
+		formatSourceRecord(l.Topic, l.SourcePartition, l.SourceOffset), formatDeadLetterLocation(l.Letter))
 	printField("group", term.Visible(l.Group))
 	printField("time", l.Time.UTC().Format(time.RFC3339))
 	printField("reason", term.Visible(l.Reason))
@@ -170,7 +208,9 @@ func formatBytes(data []byte) string {
 // printShowSummary writes to standard error, so that standard output has only dead letters.
 func (i *inspection) printShowSummary(readAll bool) {
 	switch {
-	case i.truncated:
+	case i.matched > i.shown && len(i.deferred) > 0:
+		i.cmd.PrintErrf("These are %d of the matching dead letters, open ones first. --limit 0 prints all.\n", i.shown)
+	case i.matched > i.shown:
 		i.cmd.PrintErrf("These are the first %d matching dead letters. --limit 0 prints all.\n", i.shown)
 	case i.shown > 0 || !readAll:
 	case i.noTopicReason != "":
