@@ -144,6 +144,7 @@ func (d *discarder) queueDiscardEntry(dead *deadLetter) {
 	entry := dead.source
 	entry.Kind = history.Discarded
 	entry.Target = ""
+	entry.IsExact = true
 	entry.Group = dead.Group
 	entry.Value = cmp.Or(dead.Time, d.now).UnixMilli()
 	d.catalog.addDiscard(&entry)
@@ -182,6 +183,7 @@ type discardKey struct {
 type discardEntry struct {
 	group, topicID unique.Handle[string]
 	checksum       uint32
+	isExact        bool
 	failedAt       int64 // milliseconds since 1970
 }
 
@@ -195,6 +197,7 @@ func (c *catalog) addDiscard(entry *history.Entry) {
 		group:    unique.Make(entry.Group),
 		topicID:  unique.Make(entry.TopicID),
 		checksum: entry.Checksum,
+		isExact:  entry.IsExact,
 		failedAt: entry.Value,
 	}
 	if !slices.Contains(c.discards[key], d) { // a run reads the history twice
@@ -213,6 +216,8 @@ func (c *catalog) isDiscarded(dead *deadLetter) bool {
 		topicID := d.topicID.Value()
 		switch {
 		case !anyGroup && d.group.Value() != dead.Group:
+			return false
+		case d.isExact && areKnownAndDifferent(d.checksum, dead.source.Checksum):
 			return false
 		case topicID != "" && dead.source.TopicID != "":
 			return topicID == dead.source.TopicID

@@ -12,9 +12,9 @@ import (
 
 // recordIndex has one state for each source record and target. It keeps only hashes, since there may be millions.
 //
-// A topic that is created again uses the same offsets for other records. So one position can have several records.
-// Their topic ids tell them apart, or else their checksums: dead letters of brokers, Spring and Connect have no topic
-// id.
+// A recreated topic and an unclean leader election use the same offsets for other records. So one position can have
+// several records. Their topic ids and checksums tell them apart: dead letters of brokers, Spring and Connect have no
+// topic id, and dead letters without a payload have no checksum.
 type recordIndex struct {
 	states   map[indexKey]recordState
 	topicIDs map[string]uint32
@@ -60,36 +60,41 @@ func (i *recordIndex) lookupState(entry *history.Entry) (key indexKey, state rec
 
 	a := maphash.Comparable(indexSeeds[0], at)
 	b := maphash.Comparable(indexSeeds[1], at)
-	for key = (indexKey{uint32(a), uint32(a >> 32), uint32(b)}); ; key[3] = nextProbeSlot(key[3], id, entry.Checksum) {
+	key = indexKey{uint32(a), uint32(a >> 32), uint32(b)}
+	for probes := 0; ; probes++ {
 		state, found = i.states[key]
 		if !found || state.mayBeSameRecord(id, entry.Checksum) {
 			state.topicID, state.checksum = cmp.Or(state.topicID, id), cmp.Or(state.checksum, entry.Checksum)
 			return key, state, found
 		}
+		key[3] = nextProbeSlot(key[3], probes, id, entry.Checksum)
 	}
 }
 
 // nextProbeSlot returns the next slot to probe. After a few records at one position, the sequence depends on the
 // record, so that a tool that writes the same offset into all its dead letters does not make the search quadratic.
-func nextProbeSlot(n, id, checksum uint32) uint32 {
+func nextProbeSlot(slot uint32, probes int, id, checksum uint32) uint32 {
 	const linear = 8
-	if n == linear {
+	switch probes {
+	case linear:
 		return cmp.Or(id, checksum) | 1<<31
+	case 2 * linear: // many records share the topic id too
+		return cmp.Or(checksum, id) | 1<<31
 	}
-	return n + 1
+	return slot + 1
 }
 
 func (state recordState) mayBeSameRecord(id, checksum uint32) bool {
-	if state.topicID != 0 && id != 0 {
-		return state.topicID == id
-	}
-	return state.checksum == 0 || checksum == 0 || state.checksum == checksum
+	return !areKnownAndDifferent(state.topicID, id) && !areKnownAndDifferent(state.checksum, checksum)
 }
 
-// setFlagsIfPresent sets flags of a record if it is in the index, and returns its state.
+func areKnownAndDifferent(a, b uint32) bool { return a != 0 && b != 0 && a != b }
+
+// setFlagsIfPresent sets flags of a record if its position is in the index, and returns its state. The record itself
+// may be new, because the source topic can have another record at that position than the dead letters have.
 func (i *recordIndex) setFlagsIfPresent(entry *history.Entry, flags uint8) recordState {
 	key, state, found := i.lookupState(entry)
-	if found {
+	if sharesPosition := key[3] != 0; found || sharesPosition {
 		state.flags |= flags
 		i.states[key] = state
 	}

@@ -153,6 +153,7 @@ func (r *redriver) markReplaysFoundInTarget(ctx context.Context, target string, 
 					TopicID:   id,
 					Partition: info.Partition,
 					Offset:    info.Offset,
+					Checksum:  checksumKeyAndValue(rec.Key, rec.Value),
 					Target:    target,
 				}, flagReplayed)
 			}

@@ -33,6 +33,11 @@ type sourceRecordRef struct {
 	origin    unique.Handle[referenceOrigin]
 }
 
+// failedBefore reports whether a record is newer than the failure of the reference, beyond the usual skew of clocks.
+func (ref sourceRecordRef) failedBefore(rec *kgo.Record) bool {
+	return ref.failedAt > 0 && rec.Timestamp.UnixMilli() > ref.failedAt+producerClockSkew.Milliseconds()
+}
+
 // referenceOrigin has the facts that many references share.
 type referenceOrigin struct {
 	group         string
@@ -127,7 +132,7 @@ func (r *sourceReplayer) countAndSelect(dead *deadLetter) (isSelected bool) {
 	switch {
 	case !r.referenceFilter.matchesDeadLetter(dead, r.now):
 		r.result.Filtered++
-	case dead.accepted:
+	case r.isCancelledByAccept(dead):
 		r.result.Accepted++
 	case !r.needsReplay(dead):
 		r.result.Discarded++

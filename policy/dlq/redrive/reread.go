@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -29,6 +30,8 @@ type sourceReplayer struct {
 	pending    []*deadLetter // read from the source topic, and not replayed yet
 	absent     map[absentKey]*ranges.Set
 	ambiguous  map[sourceRecord][]ambiguousReplay // by position alone
+
+	newerRecords int // selected records that are newer than their failure
 }
 
 // replayFromSource replays the records of Options.Reread that the list or the dead letters refer to.
@@ -48,6 +51,9 @@ func (r *redriver) replayFromSource(ctx context.Context) error {
 
 	err = reader.replayReferences(ctx)
 	reader.reportAbsentRanges()
+	if unnamed := reader.newerRecords - maxNamedNewerRecords; unnamed > 0 {
+		r.warnOnce(fmt.Sprintf("%d more records are newer than their failure", unnamed))
+	}
 	if err != nil {
 		return err
 	}
@@ -168,6 +174,7 @@ func (r *sourceReplayer) readSourceIntoPending(ctx context.Context, reader *sour
 		if ref.origin.Value().topicID == "" && ref.checksum == 0 {
 			r.warnOfUnverifiedIdentity()
 		}
+		r.warnIfNewerThanFailure(ref, rec)
 
 		r.pending = append(r.pending, dead)
 		pendingBytes += maxEncodedSize(dead.record)
@@ -198,6 +205,22 @@ func (r *sourceReplayer) warnOfUnverifiedIdentity() {
 	}
 	r.warnOnce("without a topic id, the command cannot be sure that these offsets still have the records that failed: if " +
 		r.Reread + " was recreated, " + remedy)
+}
+
+const maxNamedNewerRecords = 10
+
+// warnIfNewerThanFailure refuses no record, because the clock of its producer may be ahead.
+func (r *sourceReplayer) warnIfNewerThanFailure(ref sourceRecordRef, rec *kgo.Record) {
+	isVerified := ref.checksum != 0 || ref.timestamp == rec.Timestamp.UnixMilli()
+	if isVerified || !ref.failedBefore(rec) {
+		return
+	}
+
+	r.newerRecords++
+	if r.newerRecords <= maxNamedNewerRecords {
+		r.warnOnce(fmt.Sprintf("%s/%d/%d is newer than its failure: unless a clock is wrong, it is not the record "+
+			"that failed (an unclean leader election can reuse offsets)", r.Reread, ref.partition, ref.offset))
+	}
 }
 
 // buildDeadLetter returns the dead letter that a proxy would have written. It copies the record, which would otherwise

@@ -84,7 +84,11 @@ func (r *redriver) reachesReplayLimit(pending int) bool {
 
 // needsReplay reports whether neither an Accept nor a discard has cancelled a dead letter.
 func (r *redriver) needsReplay(dead *deadLetter) bool {
-	return !dead.accepted && (!dead.discarded || slices.Contains(r.Include, IncludeDiscarded))
+	return !r.isCancelledByAccept(dead) && (!dead.discarded || slices.Contains(r.Include, IncludeDiscarded))
+}
+
+func (r *redriver) isCancelledByAccept(dead *deadLetter) bool {
+	return dead.accepted && !slices.Contains(r.Include, IncludeAccepted)
 }
 
 // capCommittedOffset keeps the committed offset at a dead letter whose fuller duplicate is still to come. The limit may
@@ -105,7 +109,7 @@ func (r *redriver) countOrSelectDeadLetter(ctx context.Context, sel *replayBatch
 	switch counts := &sel.counts; {
 	case !shouldReplay && !r.Filter.matchesDeadLetter(dead, r.now):
 		counts.Filtered++
-	case !shouldReplay && dead.accepted:
+	case !shouldReplay && r.isCancelledByAccept(dead):
 		counts.Accepted++
 	case !shouldReplay && !r.needsReplay(dead):
 		counts.Discarded++

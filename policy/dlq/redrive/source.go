@@ -169,10 +169,8 @@ func (s *sourceTopic) reasonRecordDiffersFromRef(ref sourceRecordRef, rec *kgo.R
 		if ref.timestamp != timestamp {
 			return absenceTimestamp
 		}
-	case ref.origin.Value().topicID == "" && ref.failedAt > 0:
-		if timestamp > ref.failedAt+producerClockSkew.Milliseconds() {
-			return absenceTimestamp
-		}
+	case ref.origin.Value().topicID == "" && ref.failedBefore(rec):
+		return absenceTimestamp
 	}
 
 	return absenceNone

@@ -6,7 +6,8 @@
 //
 //	v1 KIND TOPIC TOPIC-ID PARTITION OFFSET CHECKSUM TARGET GROUP
 //
-// Unknown fields are empty. Only the last field can itself contain spaces.
+// Unknown fields are empty. Only the last field can itself contain spaces. Facts that were added after 0.11.0
+// are in record headers, which earlier releases ignore.
 package history
 
 import (
@@ -51,10 +52,18 @@ type Entry struct {
 	Topic, TopicID string
 	Partition      int32
 	Offset         int64
-	Checksum       uint32 // covers key and value; it distinguishes records whose topic id is not known
+	Checksum       uint32 // covers key and value; it distinguishes records at the same offset
 	Target, Group  string
 	Value          int64
+
+	// IsExact limits a discard to the record with Checksum. A discard of 0.11.0 covers all records at its offset, because
+	// that release wrote one entry for all of them.
+	IsExact bool
 }
+
+const (
+	exactHeader = "ackproxy.exact"
+)
 
 const version = 1
 
@@ -67,7 +76,11 @@ var errMalformed = errors.New("not an entry")
 func (e *Entry) Record() *kgo.Record {
 	key := fmt.Appendf(nil, "v%d %s %s %s %d %d %x %s %s",
 		version, e.Kind, e.Topic, e.TopicID, e.Partition, e.Offset, e.Checksum, e.Target, e.Group)
-	return &kgo.Record{Topic: Topic, Key: key, Value: strconv.AppendInt(nil, e.Value, 10)}
+	record := &kgo.Record{Topic: Topic, Key: key, Value: strconv.AppendInt(nil, e.Value, 10)}
+	if e.IsExact {
+		record.Headers = append(record.Headers, kgo.RecordHeader{Key: exactHeader, Value: []byte("true")})
+	}
+	return record
 }
 
 // Parse is the reverse of Entry.Record.
@@ -95,5 +108,15 @@ func Parse(r *kgo.Record) (Entry, error) {
 		Target:    fields[7],
 		Group:     fields[8],
 		Value:     value,
+		IsExact:   headerValue(r, exactHeader) == "true",
 	}, cmp.Or(err1, err2, err3, err4)
+}
+
+func headerValue(r *kgo.Record, key string) string {
+	for _, header := range r.Headers {
+		if header.Key == key {
+			return string(header.Value)
+		}
+	}
+	return ""
 }

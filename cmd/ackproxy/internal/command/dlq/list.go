@@ -213,7 +213,8 @@ func (l *recordList) printCaveats(cmd *cobra.Command, included []string, target 
 
 	for _, cause := range included {
 		hasCause := func(listed redrive.Range) bool { return listed.Cause == cause }
-		if cause != redrive.IncludeDiscarded && !slices.ContainsFunc(l.ranges, hasCause) {
+		isFromHistory := cause == redrive.IncludeDiscarded || cause == redrive.IncludeAccepted
+		if !isFromHistory && !slices.ContainsFunc(l.ranges, hasCause) {
 			warn("--include: no line of the list has the cause " + cause)
 		}
 	}

@@ -110,6 +110,7 @@ func (o *options) run(cmd *cobra.Command, args []string) error {
 		if err := x.explainUndeliveredGroups(ctx, a); err != nil {
 			return cli.ReadFailed(err)
 		}
+		x.warnIfNewerThanLastDelivery(ctx, a)
 	}
 
 	x.addReplayHistory(ctx, results)

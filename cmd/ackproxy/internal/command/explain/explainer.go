@@ -81,11 +81,6 @@ func (e *explainer) openSourceIfNeeded(ctx context.Context, a *explanation) *sou
 		return e.source
 	}
 
-	// nothing is left to ask
-	if e.group != "" && len(a.stories) > 0 && !slices.ContainsFunc(a.stories, needsBrokerCheck) {
-		return nil
-	}
-
 	e.sourceQueried = true
 	if len(a.stories) > 0 {
 		limited, cancel := context.WithTimeout(ctx, firstContactTimeout)
