@@ -32,6 +32,8 @@ case "$*" in
   *context=cut-once*exec*version*) in_pod "$@" ;;
   *context=cut-and-down*exec*version*) exit 1 ;;
   *context=cut*exec* | *context=old-image*exec*) ;;
+  *context=prod*whoami*) echo alice ;;
+  *whoami*) exit 1 ;;
   *namespace=empty*) ;;
   *context=guest*exec*) echo 'Error from server (Forbidden): pods "x" is forbidden: User "guest" cannot' >&2; exit 1 ;;
   *context=expired*podtemplates*) printf '{"template":{"spec":{"larger than a pipe":"%200000s"}}}' '' ;;
@@ -96,6 +98,8 @@ func TestKubectlPlugin(t *testing.T) {
 		{args: "dlq redrive --context cut-always", status: 125, output: "run the command again"},
 		{args: "report --context cut-and-down", status: 125, output: "may not have finished"},
 		{args: "dlq redrive --context old-image"},
+		{args: "dlq discard --context prod", call: `"user":"alice"`},
+		{args: "dlq redrive --context prod", call: `"user":"alice"`},
 		{args: "status --context guest", status: 125, output: "create pods/exec"},
 	} {
 		t.Run(c.args, func(t *testing.T) {

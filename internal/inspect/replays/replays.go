@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 	"time"
+	"unique"
 
 	"github.com/ackproxy/ackproxy/internal/util/ranges"
 )
@@ -17,34 +18,41 @@ type Partition struct {
 
 // History has the replays of a cluster. It is nil if they are unknown.
 type History struct {
-	// The values are times in seconds since 1970. They matter only for replays without a topic id.
-	byTarget map[Partition]map[string]*ranges.Map[int64]
+	byTarget map[Partition]map[string]*ranges.Map[action]
 	noRecord map[Partition]*ranges.Set
 	discards *History // with groups in place of targets; may be nil
 }
 
-// New returns a history without replays.
-func New() *History {
-	return &History{byTarget: map[Partition]map[string]*ranges.Map[int64]{}, noRecord: map[Partition]*ranges.Set{}}
+// action is the replay or the discard of a record.
+type action struct {
+	seconds int64 // since 1970; it matters only without a topic id
+	user    unique.Handle[string]
 }
 
-// Add records a replay. The topic id may be empty.
-func (h *History) Add(p Partition, offset int64, target string, replayedAt time.Time) {
+func (a action) happenedSince(t time.Time) bool { return a.seconds != 0 && a.seconds >= t.Unix() }
+
+// New returns a history without replays.
+func New() *History {
+	return &History{byTarget: map[Partition]map[string]*ranges.Map[action]{}, noRecord: map[Partition]*ranges.Set{}}
+}
+
+// Add records a replay. The topic id and the user may be empty.
+func (h *History) Add(p Partition, offset int64, target string, replayedAt time.Time, user string) {
 	if offset < 0 || offset > ranges.Max {
 		return
 	}
 	if h.byTarget[p] == nil {
-		h.byTarget[p] = map[string]*ranges.Map[int64]{}
+		h.byTarget[p] = map[string]*ranges.Map[action]{}
 	}
 	if h.byTarget[p][target] == nil {
-		h.byTarget[p][target] = new(ranges.Map[int64])
+		h.byTarget[p][target] = new(ranges.Map[action])
 	}
 
 	seconds := replayedAt.Unix()
 	if p.TopicID != "" {
 		seconds = math.MaxInt64 // one value for all, so that neighbouring offsets merge
 	}
-	h.byTarget[p][target].Set(offset, offset, seconds)
+	h.byTarget[p][target].Set(offset, offset, action{seconds: seconds, user: unique.Make(user)})
 }
 
 // Targets returns the sorted topics to which the offset first was replayed, and up to which offset that is the same.
@@ -58,7 +66,7 @@ func (h *History) Targets(p Partition, first, last int64, existedAt time.Time) (
 		for target, offsets := range h.byTarget[key] {
 			replayed := offsets.At(first, last)
 			last = replayed.Last
-			if replayed.Value != 0 && replayed.Value >= existedAt.Unix() {
+			if replayed.Value.happenedSince(existedAt) {
 				targets = append(targets, target)
 			}
 		}
@@ -66,6 +74,25 @@ func (h *History) Targets(p Partition, first, last int64, existedAt time.Time) (
 
 	slices.Sort(targets)
 	return slices.Compact(targets), last
+}
+
+// ReplayedBy returns the sorted users who are known to have replayed a record to some of its Targets.
+func (h *History) ReplayedBy(p Partition, offset int64, targets []string, existedAt time.Time) (users []string) {
+	if h == nil {
+		return nil
+	}
+
+	for _, key := range []Partition{p, {Topic: p.Topic, Index: p.Index}} {
+		for target, offsets := range h.byTarget[key] {
+			replay := offsets.At(offset, offset).Value
+			if slices.Contains(targets, target) && replay.happenedSince(existedAt) && replay.user.Value() != "" {
+				users = append(users, replay.user.Value())
+			}
+		}
+	}
+
+	slices.Sort(users)
+	return slices.Compact(users)
 }
 
 // AddNoRecord records offsets at which a redrive has found no record, such as transaction markers.
@@ -92,12 +119,12 @@ func (h *History) CountNoRecord(p Partition, first, last int64) (count int64) {
 	return count
 }
 
-// AddDiscard records that a group needs no replay of a record. The topic id may be empty.
-func (h *History) AddDiscard(p Partition, offset int64, group string, failedAt time.Time) {
+// AddDiscard records that a group needs no replay of a record. The topic id and the user may be empty.
+func (h *History) AddDiscard(p Partition, offset int64, group string, failedAt time.Time, user string) {
 	if h.discards == nil {
 		h.discards = New()
 	}
-	h.discards.Add(p, offset, group, failedAt)
+	h.discards.Add(p, offset, group, failedAt, user)
 }
 
 // IsDiscarded is like Targets, for the discards of a group.
@@ -112,4 +139,12 @@ func (h *History) IsDiscarded(
 	}
 	groups, last := h.discards.Targets(p, first, last, existedAt)
 	return slices.Contains(groups, group), last
+}
+
+// DiscardedBy is like ReplayedBy, for the discards of a group.
+func (h *History) DiscardedBy(group string, p Partition, offset int64, existedAt time.Time) []string {
+	if h == nil {
+		return nil
+	}
+	return h.discards.ReplayedBy(p, offset, []string{group}, existedAt)
 }

@@ -46,6 +46,8 @@ type Story struct {
 	ReplaysKnown bool
 	IsDiscarded  bool
 	ReplayedTo   []string // topics
+	ReplayedBy   []string // users, as the history claims
+	DiscardedBy  []string // users, as the history claims
 
 	latest Latest
 	scope  Scope

@@ -23,6 +23,7 @@ type DiscardOptions struct {
 	Filter Filter
 	Reread string // the source topic that has the keys and headers that dead letters lack; may be empty
 	DryRun bool
+	User   string // recorded in the history as the person who has discarded the records; may be empty
 
 	Progress func(done, total int64) // called with offsets of the dead-letter topic; may be nil
 	Warn     func(string)            // may be nil
@@ -145,6 +146,7 @@ func (d *discarder) queueDiscardEntry(dead *deadLetter) {
 	entry.Kind = history.Discarded
 	entry.Target = ""
 	entry.IsExact = true
+	entry.User = d.User
 	entry.Group = dead.Group
 	entry.Value = cmp.Or(dead.Time, d.now).UnixMilli()
 	d.catalog.addDiscard(&entry)
@@ -181,10 +183,10 @@ type discardKey struct {
 
 // discardEntry is a history entry of the kind Discarded.
 type discardEntry struct {
-	group, topicID unique.Handle[string]
-	checksum       uint32
-	isExact        bool
-	failedAt       int64 // milliseconds since 1970
+	group, topicID, user unique.Handle[string]
+	checksum             uint32
+	isExact              bool
+	failedAt             int64 // milliseconds since 1970
 }
 
 func newDiscardKey(entry *history.Entry) discardKey {
@@ -196,6 +198,7 @@ func (c *catalog) addDiscard(entry *history.Entry) {
 	d := discardEntry{
 		group:    unique.Make(entry.Group),
 		topicID:  unique.Make(entry.TopicID),
+		user:     unique.Make(entry.User),
 		checksum: entry.Checksum,
 		isExact:  entry.IsExact,
 		failedAt: entry.Value,
@@ -205,14 +208,18 @@ func (c *catalog) addDiscard(entry *history.Entry) {
 	}
 }
 
-// isDiscarded reports whether a discard covers a dead letter. Any group's discard covers a list entry without a group.
-func (c *catalog) isDiscarded(dead *deadLetter) bool {
+func (c *catalog) isDiscarded(dead *deadLetter) bool { return c.findDiscard(dead) != nil }
+
+// findDiscard returns the discard that covers a dead letter, or nil. Any group's discard covers a list entry without a
+// group.
+func (c *catalog) findDiscard(dead *deadLetter) *discardEntry {
 	if len(c.discards) == 0 {
-		return false
+		return nil
 	}
 
 	anyGroup := dead.record == nil && dead.Group == ""
-	return slices.ContainsFunc(c.discards[newDiscardKey(&dead.source)], func(d discardEntry) bool {
+	discards := c.discards[newDiscardKey(&dead.source)]
+	index := slices.IndexFunc(discards, func(d discardEntry) bool {
 		topicID := d.topicID.Value()
 		switch {
 		case !anyGroup && d.group.Value() != dead.Group:
@@ -229,6 +236,10 @@ func (c *catalog) isDiscarded(dead *deadLetter) bool {
 		return topicID == c.sourceTopicID(dead) ||
 			dead.recordExistedAt(time.UnixMilli(d.failedAt).Add(producerClockSkew))
 	})
+	if index < 0 {
+		return nil
+	}
+	return &discards[index]
 }
 
 // recordExistedAt reports whether the record is known to have been produced, or to have failed, before a time.

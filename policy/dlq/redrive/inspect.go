@@ -89,6 +89,10 @@ type Letter struct {
 	// AcceptedLate says that a member has finished the record, and accepted it after its lock.
 	AcceptedLate bool `json:"accepted_late"`
 	Discarded    bool `json:"discarded"` // it needs no replay, because of Discard
+
+	// ReplayedBy and DiscardedBy are the users that the history claims. Several users are separated by commas.
+	ReplayedBy  string `json:"replayed_by,omitempty"`
+	DiscardedBy string `json:"discarded_by,omitempty"`
 }
 
 // Summary counts dead letters.

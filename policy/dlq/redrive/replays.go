@@ -20,6 +20,7 @@ type Replay struct {
 	Offset    int64
 	Target    string
 	Time      time.Time
+	User      string // who has replayed or discarded the record, as the history claims; may be empty
 
 	// NoRecord, if it is positive, says instead that so many offsets from Offset on had no record to replay.
 	NoRecord int64
@@ -29,6 +30,7 @@ type Replay struct {
 
 func newReplay(entry *history.Entry) Replay {
 	replay := Replay{Topic: entry.Topic, TopicID: entry.TopicID, Partition: entry.Partition, Offset: entry.Offset}
+	replay.User = entry.User
 	switch entry.Kind {
 	case history.Replayed:
 		replay.Target = entry.Target

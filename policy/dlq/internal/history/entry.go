@@ -18,6 +18,8 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/ackproxy/ackproxy/internal/util/username"
 )
 
 // Kind says what an entry means.
@@ -59,10 +61,13 @@ type Entry struct {
 	// IsExact limits a discard to the record with Checksum. A discard of 0.11.0 covers all records at its offset, because
 	// that release wrote one entry for all of them.
 	IsExact bool
+	// User is who has replayed or discarded the record, as the writer claims. It may be empty.
+	User string
 }
 
 const (
 	exactHeader = "ackproxy.exact"
+	userHeader  = "ackproxy.user"
 )
 
 const version = 1
@@ -79,6 +84,9 @@ func (e *Entry) Record() *kgo.Record {
 	record := &kgo.Record{Topic: Topic, Key: key, Value: strconv.AppendInt(nil, e.Value, 10)}
 	if e.IsExact {
 		record.Headers = append(record.Headers, kgo.RecordHeader{Key: exactHeader, Value: []byte("true")})
+	}
+	if user := username.Clean(e.User); user != "" {
+		record.Headers = append(record.Headers, kgo.RecordHeader{Key: userHeader, Value: []byte(user)})
 	}
 	return record
 }
@@ -109,6 +117,7 @@ func Parse(r *kgo.Record) (Entry, error) {
 		Group:     fields[8],
 		Value:     value,
 		IsExact:   headerValue(r, exactHeader) == "true",
+		User:      username.Clean(headerValue(r, userHeader)),
 	}, cmp.Or(err1, err2, err3, err4)
 }
 

@@ -35,6 +35,7 @@ A discard applies to a source record in one group. So it also covers duplicates 
 and "dlq redrive" with --reread or --records. Another group's dead letter of the record is still
 replayed. To replay discarded dead letters after all, add --include discarded to "dlq redrive".
 A redrive that is already running, and ackproxy 0.10.0 or older, ignore the discard.
+The history also records your user name, which "dlq show" and "explain" print.
 
 Exit codes:
   0  the matching dead letters are discarded, or none matches
@@ -76,6 +77,7 @@ Exit codes:
 			return err
 		}
 
+		o.User = cli.LookUpUser(cmd.Context(), nil)
 		o.Client = withQuotaWarning(cmd, location.opts)
 		if o.Reread != "" {
 			if err := requireSourceCluster(cmd.Context(), location); err != nil {

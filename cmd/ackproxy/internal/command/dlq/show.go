@@ -160,6 +160,12 @@ func (l *shownDeadLetter) formatText() string {
 	printField("reason", term.Visible(l.Reason))
 	printField("message", term.Visible(l.Message))
 	printField("status", strings.TrimSpace(formatOutcomeColumn(l.Letter)))
+	if l.DiscardedBy != "" {
+		printField("user", "discarded by "+term.Visible(l.DiscardedBy))
+	}
+	if l.ReplayedBy != "" {
+		printField("user", "replayed by "+term.Visible(l.ReplayedBy))
+	}
 
 	isEmpty := l.KeyBase64 == nil && l.ValueBase64 == nil && len(l.Headers) == 0
 	if lacksPayload(l.Payload, isEmpty) {

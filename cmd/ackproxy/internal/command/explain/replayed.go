@@ -42,6 +42,8 @@ func (e *explainer) addReplayHistory(ctx context.Context, results []*explanation
 		partition := replays.Partition{Topic: r.Topic, TopicID: r.TopicID, Index: r.Partition}
 		s.ReplayedTo, _ = history.Targets(partition, r.Offset, r.Offset, s.Events[0].At())
 		s.IsDiscarded, _ = history.IsDiscarded(r.Group, partition, r.Offset, r.Offset, s.Events[0].At())
+		s.ReplayedBy = history.ReplayedBy(partition, r.Offset, s.ReplayedTo, s.Events[0].At())
+		s.DiscardedBy = history.DiscardedBy(r.Group, partition, r.Offset, s.Events[0].At())
 		s.ReplaysKnown = history != nil
 	}
 }

@@ -122,6 +122,13 @@ func (i *invocation) execInContainer(ctx context.Context, t execTarget, s sessio
 		i.setFlag("source", t.container.envValue(sourceVariable))
 	}
 
+	// Earlier calls of kubectl have completed any login, so this call is quick.
+	if i.isCommand("dlq redrive", "dlq discard") {
+		s.User = cli.LookUpUser(ctx, func(ctx context.Context, args ...string) *exec.Cmd {
+			return i.kubectlCmd(ctx, "", args...)
+		})
+	}
+
 	options := []string{"exec", t.object, "--container=" + t.container.Name, "--stdin"}
 	isInteractive := term.IsTerminal(os.Stdin) && term.IsTerminal(os.Stdout) && term.IsTerminal(os.Stderr)
 	switch {

@@ -35,8 +35,9 @@ type session struct {
 	StopsAtEOF bool `json:"stops_at_eof,omitempty"` // standard input has no data, and ends when the user has gone
 
 	// 0.11.0 neither sends nor reads the following fields.
-	SuccessStatus int  `json:"success_status,omitempty"` // the exit code in place of 0
-	IsProbe       bool `json:"probe,omitempty"`          // exit without running the command
+	SuccessStatus int    `json:"success_status,omitempty"` // the exit code in place of 0
+	IsProbe       bool   `json:"probe,omitempty"`          // exit without running the command
+	User          string `json:"user,omitempty"`           // who runs the plugin
 }
 
 // asArguments returns the arguments of kubectl exec that precede the command.
@@ -74,6 +75,7 @@ func RunInPod(root *cobra.Command, args []string) int {
 			cli.PrintError(os.Stderr, err)
 			return statusNoResult
 		}
+		cli.UsePluginUser(s.User)
 		args = args[1:]
 	} else if namespace := os.Getenv(chartNamespaceVariable); namespace != defaultChartNamespace {
 		s.Flags = []string{"--chart-namespace", namespace}

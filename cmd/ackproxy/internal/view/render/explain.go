@@ -30,7 +30,9 @@ type Explained struct {
 	DeadLetter     *event.DeadLetters    `json:"dead_letter,omitempty"`
 	Limits         []findings.FetchLimit `json:"limits,omitempty"`
 	OrderedByClock bool                  `json:"ordered_by_clock,omitempty"`
-	ReplayedTo     string                `json:"replayed_to,omitempty"` // topics, separated by commas
+	ReplayedTo     string                `json:"replayed_to,omitempty"`  // topics, separated by commas
+	ReplayedBy     string                `json:"replayed_by,omitempty"`  // users, separated by commas
+	DiscardedBy    string                `json:"discarded_by,omitempty"` // users, separated by commas
 }
 
 // ExplainWithoutEvents returns the part of a story's JSON form that has a bounded size.
@@ -46,6 +48,8 @@ func ExplainWithoutEvents(s *story.Story) Explained {
 		OrderedByClock: s.ByClock,
 		Limits:         describeLimits(s.Limits, s.Proxies),
 		ReplayedTo:     strings.Join(s.ReplayedTo, ","),
+		ReplayedBy:     strings.Join(s.ReplayedBy, ","),
+		DiscardedBy:    strings.Join(s.DiscardedBy, ","),
 	}
 }
 
