@@ -30,7 +30,7 @@ func TestHistoryNamesWhoActed(t *testing.T) {
 
 	id := codec.UUID(cluster.TopicInfo("orders").TopicID)
 	for offset := range int64(4) {
-		l := letter.Letter{Group: "g", Topic: "orders", TopicID: id, Offset: offset, Payload: letter.Full}
+		l := letter.Letter{Group: "billing", Topic: "orders", TopicID: id, Offset: offset, Payload: letter.Full}
 		l.Source = new(policy.Record)
 		record := &kgo.Record{Topic: "dlq.orders"}
 		for _, header := range l.Headers(letter.KIP1191) {
@@ -56,7 +56,7 @@ func TestHistoryNamesWhoActed(t *testing.T) {
 	run(`--kubectl-session={} dlq redrive --topic dlq.orders --filter offset=3`)
 	mustSucceed(t, producer.ProduceSync(t.Context(), &kgo.Record{
 		Topic:   redrive.HistoryTopic,
-		Key:     []byte("v1 discarded orders " + id.String() + " 0 2 0  g"),
+		Key:     []byte("v1 discarded orders " + id.String() + " 0 2 0  billing"),
 		Value:   []byte("1"),
 		Headers: []kgo.RecordHeader{{Key: "ackproxy.user", Value: []byte("\x1b\n" + strings.Repeat("x", 999))}},
 	}).FirstErr())

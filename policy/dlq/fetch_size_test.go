@@ -58,7 +58,7 @@ func TestRereadFetchesAboutWhatItNeeds(t *testing.T) {
 		{name: "a small gap", rejects: []policy.Range{reject(70, 74), reject(76, 80)}, records: 10, maxFetches: 1},
 		{name: "a large gap", rejects: []policy.Range{reject(100, 101), reject(300, 300)}, records: 3, maxFetches: 2},
 	} {
-		if v := r.decide(r.request(1, c.rejects...)); !hasProduced(v, int(c.records)) {
+		if v := r.decide(r.request(1, c.rejects...)); !hasProduced(v, c.records) {
 			t.Fatalf("%s: got %q, want %d complete dead letters", c.name, results(v), c.records)
 		}
 		wantCost(c.name, c.records, c.maxFetches)

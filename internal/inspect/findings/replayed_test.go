@@ -35,14 +35,14 @@ func TestOnlyAReplayToTheSourceEndsALoss(t *testing.T) {
 	l.Member("pod-a").Deliver(10, 0, 3, 1).Ack(11, "reject")
 	orders := replays.Partition{Topic: "orders", TopicID: TopicID("orders")}
 	replayed := replays.New()
-	replayed.Add(orders, 0, "orders", Time(20))
-	replayed.Add(orders, 1, "retry", Time(20))
-	replayed.Add(replays.Partition{Topic: "orders", TopicID: TopicID("earlier")}, 2, "orders", Time(20))
-	replayed.Add(replays.Partition{Topic: "orders"}, 3, "orders", Time(1))
+	replayed.Add(orders, 0, "orders", Time(20), "")
+	replayed.Add(orders, 1, "retry", Time(20), "")
+	replayed.Add(replays.Partition{Topic: "orders", TopicID: TopicID("earlier")}, 2, "orders", Time(20), "")
+	replayed.Add(replays.Partition{Topic: "orders"}, 3, "orders", Time(1), "")
 	o := ledger.Options{Replays: func() *replays.History { return replayed }}
 
-	replayed.AddDiscard(orders, 2, "billing", Time(11))
-	replayed.AddDiscard(orders, 3, "shipping", Time(11))
+	replayed.AddDiscard(orders, 2, "billing", Time(11), "")
+	replayed.AddDiscard(orders, 3, "shipping", Time(11), "")
 	const handled = " 1 lost record was discarded on purpose. 1 lost record was already replayed to another topic."
 	if text := expect(t, l, o, ledger.ExternalFacts{}, "lost [rejected:3]").Findings[0].Text; !strings.HasSuffix(text,
 		handled) {
@@ -53,7 +53,7 @@ func TestOnlyAReplayToTheSourceEndsALoss(t *testing.T) {
 		"0-0 rejected false orders; 1-1 rejected false retry; 2-3 rejected false")
 
 	for offset := range int64(4) {
-		replayed.Add(replays.Partition{Topic: "orders"}, offset, "orders", Time(30))
+		replayed.Add(replays.Partition{Topic: "orders"}, offset, "orders", Time(30), "")
 	}
 
 	if r := expect(t, l, o, ledger.ExternalFacts{}, ""); r.Checks[Accounted] != OK ||

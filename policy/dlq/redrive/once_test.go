@@ -237,7 +237,8 @@ func TestLegacyPosition(t *testing.T) {
 	t.Parallel()
 	opts, cl := brokers(t, "orders", "dlq.orders")
 	info, _, _ := parseDeadLetterHeaders(dead(0, nil))
-	put(t, cl, dead(0, nil), dead(3, nil), dead(0, nil), dead(6, nil), &kgo.Record{Topic: "orders", Value: []byte("0"),
+	put(t, cl, dead(0, nil), dead(3, nil), dead(0, nil), dead(6, nil), &kgo.Record{Topic: "orders",
+		Key: []byte("k"), Value: []byte("0"),
 		Headers: []kgo.RecordHeader{
 			{Key: letter.HeaderID, Value: []byte(info.ID)},
 			{Key: letter.HeaderHops, Value: []byte("1")},

@@ -14,7 +14,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/testkit/logtest"
 )
 
-// withRejectedRecords starts a broker with some records, and returns a log in which g rejects orders/0/0 and orders/0/1.
+// withRejectedRecords starts a broker with some records, and returns a log in which billing rejects the first two.
 func withRejectedRecords(t *testing.T, records ...*kgo.Record) (broker, log string) {
 	cluster := testkit.Broker(t, kfake.SeedTopics(1, "orders", "dlq.orders"))
 	broker = cluster.ListenAddrs()[0]
@@ -36,13 +36,13 @@ func withRejectedRecords(t *testing.T, records ...*kgo.Record) (broker, log stri
 
 func TestRecordNewerThanItsLastDelivery(t *testing.T) {
 	broker, log := withRejectedRecords(t,
-		&kgo.Record{Timestamp: logtest.At(4)}, // within the skew of clocks
-		&kgo.Record{Timestamp: logtest.At(1).Add(time.Minute), Key: []byte("new")})
+		&kgo.Record{Timestamp: logtest.Time(4)}, // within the skew of clocks
+		&kgo.Record{Timestamp: logtest.Time(1).Add(time.Minute), Key: []byte("new")})
 
 	for args, want := range map[string]bool{
-		"orders/0/0":                   false,
-		"orders/0/1":                   true,
-		"orders/0/1 --group g -o json": true,
+		"orders/0/0":                         false,
+		"orders/0/1":                         true,
+		"orders/0/1 --group billing -o json": true,
 		"orders --key new --since 2000-01-01T00:00:00Z": true,
 	} {
 		r := clitest.RunWithStdin(log, strings.Fields("explain --upstream "+broker+" "+args)...)
