@@ -23,9 +23,12 @@ type DiscardOptions struct {
 	Filter Filter
 	Reread string // the source topic that has the keys and headers that dead letters lack; may be empty
 	DryRun bool
+	User   string // recorded in the history as the person who has discarded the records; may be empty
 
 	Progress func(done, total int64) // called with offsets of the dead-letter topic; may be nil
 	Warn     func(string)            // may be nil
+	// Discarded is called for each record once its discard is written, or would be in a dry run. It may be nil.
+	Discarded func(Replay)
 }
 
 // DiscardResult says what Discard has done, or would do.
@@ -59,7 +62,8 @@ type discarder struct {
 	result  DiscardResult
 	client  *kafkaread.Client
 	catalog *catalog
-	pending []*kgo.Record // entries that are not written yet
+	history *historyLog
+	pending []history.Entry // entries that are not written yet
 
 	unchecked []*deadLetter // dead letters whose record must be checked in the topic Reread
 }
@@ -114,6 +118,9 @@ func (d *discarder) readHistory(ctx context.Context) (err error) {
 	if denied != nil || (!d.DryRun && !log.writable) {
 		return historyRequiredError("a discard", cmp.Or[error](denied, kerr.TopicAuthorizationFailed))
 	}
+
+	d.history = log
+	log.loadConfigs(ctx)
 	return log.readToEnd(ctx, false, d.catalog.addHistoryEntry)
 }
 
@@ -138,16 +145,28 @@ func (d *discarder) queueDiscardEntry(dead *deadLetter) {
 	entry := dead.source
 	entry.Kind = history.Discarded
 	entry.Target = ""
+	entry.IsExact = true
+	entry.User = d.User
 	entry.Group = dead.Group
 	entry.Value = cmp.Or(dead.Time, d.now).UnixMilli()
 	d.catalog.addDiscard(&entry)
-	d.pending = append(d.pending, entry.Record())
+	d.pending = append(d.pending, entry)
 }
 
 func (d *discarder) writePendingEntries(ctx context.Context) error {
 	if !d.DryRun {
-		if err := produceHistoryEntries(ctx, d.client.Client, d.pending); err != nil {
+		records := make([]*kgo.Record, len(d.pending))
+		for i := range d.pending {
+			records[i] = d.pending[i].Record()
+		}
+		if err := d.history.produceEntries(ctx, d.client.Client, records); err != nil {
 			return fmt.Errorf("write the discards: %w", err)
+		}
+	}
+
+	if d.Discarded != nil {
+		for i := range d.pending {
+			d.Discarded(newReplay(&d.pending[i]))
 		}
 	}
 	d.result.Discarded += int64(len(d.pending))
@@ -164,9 +183,10 @@ type discardKey struct {
 
 // discardEntry is a history entry of the kind Discarded.
 type discardEntry struct {
-	group, topicID unique.Handle[string]
-	checksum       uint32
-	failedAt       int64 // milliseconds since 1970
+	group, topicID, user unique.Handle[string]
+	checksum             uint32
+	isExact              bool
+	failedAt             int64 // milliseconds since 1970
 }
 
 func newDiscardKey(entry *history.Entry) discardKey {
@@ -178,7 +198,9 @@ func (c *catalog) addDiscard(entry *history.Entry) {
 	d := discardEntry{
 		group:    unique.Make(entry.Group),
 		topicID:  unique.Make(entry.TopicID),
+		user:     unique.Make(entry.User),
 		checksum: entry.Checksum,
+		isExact:  entry.IsExact,
 		failedAt: entry.Value,
 	}
 	if !slices.Contains(c.discards[key], d) { // a run reads the history twice
@@ -186,17 +208,23 @@ func (c *catalog) addDiscard(entry *history.Entry) {
 	}
 }
 
-// isDiscarded reports whether a discard covers a dead letter. Any group's discard covers a list entry without a group.
-func (c *catalog) isDiscarded(dead *deadLetter) bool {
+func (c *catalog) isDiscarded(dead *deadLetter) bool { return c.findDiscard(dead) != nil }
+
+// findDiscard returns the discard that covers a dead letter, or nil. Any group's discard covers a list entry without a
+// group.
+func (c *catalog) findDiscard(dead *deadLetter) *discardEntry {
 	if len(c.discards) == 0 {
-		return false
+		return nil
 	}
 
 	anyGroup := dead.record == nil && dead.Group == ""
-	return slices.ContainsFunc(c.discards[newDiscardKey(&dead.source)], func(d discardEntry) bool {
+	discards := c.discards[newDiscardKey(&dead.source)]
+	index := slices.IndexFunc(discards, func(d discardEntry) bool {
 		topicID := d.topicID.Value()
 		switch {
 		case !anyGroup && d.group.Value() != dead.Group:
+			return false
+		case d.isExact && areKnownAndDifferent(d.checksum, dead.source.Checksum):
 			return false
 		case topicID != "" && dead.source.TopicID != "":
 			return topicID == dead.source.TopicID
@@ -208,6 +236,10 @@ func (c *catalog) isDiscarded(dead *deadLetter) bool {
 		return topicID == c.sourceTopicID(dead) ||
 			dead.recordExistedAt(time.UnixMilli(d.failedAt).Add(producerClockSkew))
 	})
+	if index < 0 {
+		return nil
+	}
+	return &discards[index]
 }
 
 // recordExistedAt reports whether the record is known to have been produced, or to have failed, before a time.

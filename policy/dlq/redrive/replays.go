@@ -21,11 +21,28 @@ type Replay struct {
 	Offset    int64
 	Target    string
 	Time      time.Time
+	User      string // who has replayed or discarded the record, as the history claims; may be empty
 
 	// NoRecord, if it is positive, says instead that so many offsets from Offset on had no record to replay.
 	NoRecord int64
 	// DiscardedFor, if it is set, says instead that this group needs no replay of a record that failed at Time.
 	DiscardedFor string
+}
+
+func newReplay(entry *history.Entry) Replay {
+	replay := Replay{Topic: entry.Topic, TopicID: entry.TopicID, Partition: entry.Partition, Offset: entry.Offset}
+	replay.User = entry.User
+	switch entry.Kind {
+	case history.Replayed:
+		replay.Target = entry.Target
+		replay.Time = time.UnixMilli(entry.Value)
+	case history.Discarded:
+		replay.DiscardedFor = entry.Group
+		replay.Time = time.UnixMilli(entry.Value)
+	case history.NoRecord:
+		replay.NoRecord = entry.Value
+	}
+	return replay
 }
 
 // firstContactTimeout is short, because a reader of the audit log often cannot reach the cluster of the records.
@@ -54,21 +71,10 @@ func ReadReplays(ctx context.Context, opts []kgo.Opt, each func(Replay), warn fu
 
 	log.topic.SkipOffline()
 	err = log.readToEnd(ctx, false, func(entry *history.Entry) {
-		replay := Replay{Topic: entry.Topic, TopicID: entry.TopicID, Partition: entry.Partition, Offset: entry.Offset}
-		switch {
-		case entry.Kind == history.Replayed:
-			replay.Target = entry.Target
-			replay.Time = time.UnixMilli(entry.Value)
-		case entry.Kind == history.Discarded && entry.Group != "":
-			replay.DiscardedFor = entry.Group
-			replay.Time = time.UnixMilli(entry.Value)
-		case entry.Kind == history.NoRecord && entry.Value > 0:
-			replay.NoRecord = entry.Value
-		default:
-			return
+		replay := newReplay(entry)
+		if entry.Kind == history.Replayed || replay.DiscardedFor != "" || replay.NoRecord > 0 {
+			each(replay)
 		}
-
-		each(replay)
 	})
 	return cmp.Or(err, log.topic.Unread())
 }

@@ -14,6 +14,9 @@ import (
 	"github.com/ackproxy/ackproxy/policy/dlq/redrive"
 )
 
+// maxNamedDiscards is enough to notice a filter that has chosen the wrong records.
+const maxNamedDiscards = 10
+
 func newDiscardCmd() *cobra.Command {
 	var flags dlqFlags
 	var format cli.OutputFormat
@@ -26,11 +29,13 @@ func newDiscardCmd() *cobra.Command {
 		Long: `Record in the topic ackproxy-redrive.history that the matching dead letters need no replay, for
 example because you have repaired their records by hand. The command deletes nothing, and commits no
 offsets. It needs --filter or --all. Start with --dry-run, or with "dlq show" and the same filters.
+The text output names the first ten source records, as TOPIC/PARTITION/OFFSET.
 
 A discard applies to a source record in one group. So it also covers duplicates of the dead letter,
 and "dlq redrive" with --reread or --records. Another group's dead letter of the record is still
 replayed. To replay discarded dead letters after all, add --include discarded to "dlq redrive".
 A redrive that is already running, and ackproxy 0.10.0 or older, ignore the discard.
+The history also records your user name, which "dlq show" and "explain" print.
 
 Exit codes:
   0  the matching dead letters are discarded, or none matches
@@ -49,7 +54,7 @@ Exit codes:
 	cmd.Flags().StringVar(&o.Reread, "reread", "",
 		"filter by the keys and headers in this source `TOPIC` if dead letters lack them")
 	cmd.Flags().BoolVar(&all, "all", false, "discard all dead letters that the topic has now")
-	cmd.Flags().BoolVar(&o.DryRun, "dry-run", false, "only count what would be discarded")
+	cmd.Flags().BoolVar(&o.DryRun, "dry-run", false, "only show what would be discarded")
 
 	cmd.RunE = func(cmd *cobra.Command, _ []string) (err error) {
 		o.Topic, err = requireSingleTopic(cmd, topics)
@@ -72,6 +77,7 @@ Exit codes:
 			return err
 		}
 
+		o.User = cli.LookUpUser(cmd.Context(), nil)
 		o.Client = withQuotaWarning(cmd, location.opts)
 		if o.Reread != "" {
 			if err := requireSourceCluster(cmd.Context(), location); err != nil {
@@ -107,13 +113,19 @@ func runDiscard(cmd *cobra.Command, format cli.OutputFormat, o redrive.DiscardOp
 	count := newProgressLine(cmd, "records read:")
 	o.Progress = count.update
 	o.Warn = newWarningPrinter(cmd)
+	var named []redrive.Replay
+	o.Discarded = func(discard redrive.Replay) {
+		if len(named) < maxNamedDiscards {
+			named = append(named, discard)
+		}
+	}
 	result, err := redrive.Discard(ctx, o)
 	count.finishLine()
 
 	if format == cli.FormatJSON {
 		err = cmp.Or(err, cli.WriteJSON(cmd.OutOrStdout(), result))
 	} else if err == nil || result.Read > 0 {
-		printDiscardResult(cmd.OutOrStdout(), result)
+		printDiscardResult(cmd.OutOrStdout(), result, named)
 	}
 
 	switch {
@@ -130,12 +142,17 @@ func runDiscard(cmd *cobra.Command, format cli.OutputFormat, o redrive.DiscardOp
 	return nil
 }
 
-func printDiscardResult(out io.Writer, result redrive.DiscardResult) {
+func printDiscardResult(out io.Writer, result redrive.DiscardResult, named []redrive.Replay) {
 	verb := "discarded"
 	if result.DryRun {
 		verb = "would be discarded"
 	}
 	fmt.Fprintf(out, "%s: %d records read, %d %s\n", result.Topic, result.Read, result.Discarded, verb)
+	for _, discard := range named {
+		fmt.Fprintf(out, "  %s for group %s\n",
+			formatSourceRecord(discard.Topic, discard.Partition, discard.Offset), visibleOrDash(discard.DiscardedFor))
+	}
+	printCountIfPositive(out, result.Discarded-int64(len(named)), "more "+verb)
 	printCountIfPositive(out, result.Filtered, "not chosen by the filter")
 	printCountIfPositive(out, result.Duplicates, "already covered by a discard of the same record and group")
 	printCountIfPositive(out, result.Unreadable, "skipped: not dead letters, or written by a newer ackproxy")
