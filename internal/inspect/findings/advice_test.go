@@ -166,3 +166,28 @@ func TestStatedRulesSayWhoHasALimit(t *testing.T) {
 		}
 	}
 }
+
+func TestEachPauseHasItsOwnNote(t *testing.T) {
+	t.Parallel()
+	l := &Log{Version: "0.11.0"}
+	state := func(pod string, at float64, rules string) {
+		l.Control(pod, at, `"kind":"status","status":{"rules":[{"policy":"rules","in_force":[`+rules+`]}]}`)
+	}
+	newTraffic(1).work(l.Member("pod-a"), 0, 50, 2, 5, 0)
+	for i, note := range []string{"first", "", "third", "first"} {
+		from := 60 + 22*float64(i)
+		state("pod-a", from+0.5, `{"name":"database-down","note":"`+note+`"}`)
+		state("another-team", from+1, `{"name":"database-down","note":"other"}`)
+		l.Member("pod-a").Limited(from, from+20, event.ReasonRule, PauseByRule).End(from + 20)
+		state("pod-a", from+19.5, "")
+	}
+
+	_, r := rulesOf(l, 200)
+	var notes []string
+	for _, limit := range r.Limits {
+		notes = append(notes, limit.Note)
+	}
+	if got, want := strings.Join(notes, ","), "first,third,,first"; got != want {
+		t.Errorf("notes, the latest first: got %q, want %q", got, want)
+	}
+}

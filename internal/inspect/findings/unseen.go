@@ -17,7 +17,7 @@ var unknownHoleExplanations = map[ledger.HoleKind]string{
 	ledger.HoleOffline:     "may be in audit events that cannot be read now: see log_incomplete",
 	ledger.HoleBroker:      "were passed while the brokers failed. A response may have been lost",
 	ledger.HoleLate:        "were passed seconds ago, and no audit event has them yet. Look again in a minute",
-	ledger.HoleMaybeEmpty:  "were never delivered. They may be aborted or compacted records: only reading the topic can tell",
+	ledger.HoleMaybeEmpty:  "are in no log. They may be aborted or compacted records, or may have bypassed the proxies: only reading the topic can tell",
 	ledger.HoleUnannounced: "are in no acknowledgement, and the log has no share.acquire events",
 	ledger.HoleOutsideLog:  "were passed at a time that these logs may not cover. Give the newest logs of all proxies, and check that every member uses one",
 }
@@ -71,6 +71,10 @@ func findRecordsPassedWithoutDelivery(v *ledger.View, t *ledger.Topic) ruleResul
 		f.Evidence = append(f.Evidence,
 			fmt.Sprintf("The topic no longer has %s of them: retention or an administrator has deleted them.",
 				english.GroupDigits(n)))
+	}
+
+	if slices.ContainsFunc(v.Accounts[t], func(account *ledger.Account) bool { return account.UnseenMayBeEmpty }) {
+		f.addEvidence("The count may include transaction markers, and aborted or compacted records.")
 	}
 
 	switch g := v.BrokerGroup(t); {

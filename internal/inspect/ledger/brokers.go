@@ -92,6 +92,14 @@ type SharedOutage struct {
 	Span
 	Proxies, Brokers map[string]bool // brokers has the empty address if a proxy reached none
 	Stalled          Span            // see longestStallInOutage; it may be empty
+	Parts            []ProxyOutage   // by their start
+}
+
+// ProxyOutage is what one proxy has reported. For a single broker, only its start is a known failure: it ends with the
+// next successful connection, which no client may attempt for a while.
+type ProxyOutage struct {
+	Span
+	Proxy, Broker string
 }
 
 // mergedOutagesOfTopic returns the outages of the proxies that have served a topic: first outages of single brokers,
@@ -116,6 +124,7 @@ func (v *View) mergedOutagesOfTopic(t *Topic) (joined []SharedOutage) {
 				Span:    during,
 				Proxies: map[string]bool{coverage.ProxyOf(s.ID): true},
 				Brokers: map[string]bool{o.broker: true},
+				Parts:   []ProxyOutage{{Span: during, Proxy: coverage.ProxyOf(s.ID), Broker: o.broker}},
 			}
 			if during.To > v.From {
 				all = append(all, one)
@@ -124,7 +133,8 @@ func (v *View) mergedOutagesOfTopic(t *Topic) (joined []SharedOutage) {
 	}
 
 	slices.SortFunc(all, func(a, b SharedOutage) int {
-		return cmp.Or(cmp.Compare(fmt.Sprint(a.Brokers[""]), fmt.Sprint(b.Brokers[""])), cmp.Compare(a.From, b.From))
+		return cmp.Or(cmp.Compare(fmt.Sprint(a.Brokers[""]), fmt.Sprint(b.Brokers[""])), cmp.Compare(a.From, b.From),
+			cmp.Compare(a.Parts[0].Broker, b.Parts[0].Broker))
 	})
 
 	for _, o := range all {
@@ -135,6 +145,7 @@ func (v *View) mergedOutagesOfTopic(t *Topic) (joined []SharedOutage) {
 		}
 		last := &joined[len(joined)-1]
 		last.Span = Span{From: last.From, To: max(last.To, o.To), Ongoing: last.Ongoing || o.Ongoing}
+		last.Parts = append(last.Parts, o.Parts...)
 		maps.Copy(last.Proxies, o.Proxies)
 		maps.Copy(last.Brokers, o.Brokers)
 	}

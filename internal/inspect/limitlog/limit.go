@@ -38,6 +38,7 @@ type ProxyLimit struct {
 	Members     map[string]string // client ids of the limited members, by member id
 	atStop      bool              // its proxy has stopped cleanly while it was active
 	leaveUnseen bool
+	stream      string
 }
 
 // Limit is a time in which some proxies had the same terms for a group.
@@ -92,7 +93,7 @@ func (rs *Reports) Limits(f Fleet) []*Limit {
 		l.findProxiesWithoutLimit(f)
 		l.LeaveUnseen = l.hasUnconfirmedMemberRemoval()
 		if l.Reason == event.ReasonRule {
-			l.Note = rs.RuleNote(l.Policy, l.Rule, l.To)
+			l.Note = rs.noteOfLimit(l)
 		}
 		if l.Reason == event.ReasonRule && len(l.NotOn) > 0 {
 			having := rs.proxiesWithRuleInStatus(l, all, f)
@@ -113,6 +114,7 @@ func (rs *Reports) Limits(f Fleet) []*Limit {
 func (r *limitReport) toProxyLimit(key reportKey, f Fleet) ProxyLimit {
 	p := ProxyLimit{
 		Proxy:       coverage.ProxyOf(key.stream),
+		stream:      key.stream,
 		From:        key.from,
 		To:          r.to,
 		State:       Ended,

@@ -23,7 +23,8 @@ type ruleName struct{ policy, rule string }
 type statusRule struct {
 	first, last micros.Time // the first and the last status that list the rule
 	dryRun      bool
-	note        string
+	note        string // in the last of these statuses
+	notes       noteHistory
 }
 
 // statusRules is what the statuses of one run say.
@@ -48,6 +49,7 @@ func (rs *Reports) AddStatus(stream string, at micros.Time, status *proxystatus.
 	}
 
 	run.latest = max(run.latest, at)
+	states := map[ruleName]ruleState{}
 	for _, set := range status.Rules {
 		for _, r := range set.InForce {
 			name := ruleName{policy: set.Policy, rule: r.Name}
@@ -66,7 +68,13 @@ func (rs *Reports) AddStatus(stream string, at micros.Time, status *proxystatus.
 				known.note = r.Note
 			}
 			run.rules[name] = known
+			states[name] = ruleState{isListed: true, note: r.Note}
 		}
+	}
+
+	for name, known := range run.rules {
+		known.notes = known.notes.with(noteEntry{at: at, ruleState: states[name]})
+		run.rules[name] = known
 	}
 }
 

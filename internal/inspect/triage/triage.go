@@ -92,6 +92,13 @@ func findLongestWait(topics []findings.Topic) *LongWait {
 // InTrouble reports whether the group has a finding.
 func (g *Group) InTrouble() bool { return g.Kind != "" }
 
+// HasLoss reports whether the group has lost records, other than by its usual Rejects.
+func (g *Group) HasLoss(r *findings.Report) bool {
+	return slices.ContainsFunc(g.Findings, func(i int) bool {
+		return r.Findings[i].Kind == findings.Lost && g.classifyFinding(&r.Findings[i], r) != Steady
+	})
+}
+
 // IsSolved reports whether the problem behind a limit has ended, and only deliberate limits remain. Redeliveries beside
 // that problem do not count, because any restart of a consumer can cause them.
 func (g *Group) IsSolved(r *findings.Report) bool {

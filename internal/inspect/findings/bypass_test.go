@@ -1,0 +1,88 @@
+package findings
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
+	"github.com/ackproxy/ackproxy/internal/kafka/sharelag"
+	. "github.com/ackproxy/ackproxy/internal/testkit/logtest"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
+)
+
+// bypassScene is a read_committed group whose log has one transaction marker, and lacks the offsets 500 to 509. The
+// brokers list a second member, which has had no delivery.
+type bypassScene struct {
+	second      Consumer
+	listedSince int64
+	partition   int32
+	options     ledger.Options
+	facts       ledger.ExternalFacts
+}
+
+func TestOnlyABypassingMemberEndsTheExcuseForHoles(t *testing.T) {
+	t.Parallel()
+	const now = 300
+	for name, c := range map[string]struct {
+		change     func(*bypassScene)
+		wantUnseen bool
+	}{
+		"it bypasses":     {func(*bypassScene) {}, true},
+		"it is new":       {func(s *bypassScene) { s.listedSince = now - 20 }, false},
+		"it is idle":      {func(s *bypassScene) { s.second.Requests(200, 260, 100, `"api":"ShareFetch"`) }, false},
+		"it is paused":    {func(s *bypassScene) { s.second.Limited(100, now, event.ReasonRule, PauseByRule) }, false},
+		"other partition": {func(s *bypassScene) { s.partition = 1 }, false},
+		"an earlier time": {func(s *bypassScene) { s.options.Until = Time(now - 1) }, false},
+		"a proxy is silent": {func(s *bypassScene) {
+			s.facts.Silent = map[string]time.Time{"pod-b/0a1b2c3d": Time(100)}
+		}, false},
+		"it joins a pause": {func(s *bypassScene) {
+			s.second.Log.Member("pod-c").Limited(100, now, event.ReasonRule, PauseByRule)
+			s.listedSince = now - 50
+		}, false},
+		"it bypasses a pause": {func(s *bypassScene) {
+			s.second.Log.Member("pod-c").Limited(100, now, event.ReasonRule, PauseByRule)
+		}, true},
+		"a refused client claims its id": {func(s *bypassScene) {
+			s.second.Requests(200, 260, 1, `"api":"ShareFetch","error_code":30`)
+		}, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			l := &Log{Version: "0.11.0"}
+			first := l.Member("pod-a")
+			first.Deliver(0, 0, 9, 1, 9).Ack(0.5, "accept")
+			for i := int64(1); i < now; i++ {
+				if i != 50 {
+					first.Deliver(float64(i), 10*i, 10*i+9, 1).Ack(float64(i)+0.5, "accept")
+				}
+			}
+			s := bypassScene{second: l.Member("pod-b"), listedSince: 100, options: ledger.Options{Sink: "kafka:"}}
+			c.change(&s)
+
+			snapshotAt := func(at int64) *sharelag.Snapshot {
+				config := sharelag.Config{sharelag.IsolationLevel: "read_committed"}
+				snapshot := flow{arrive: 10, finish: 10, members: 2, config: config}.survey(at)
+				members := snapshot.Groups["billing"].Members
+				members[0].ID = first.ID
+				members[1].ID = s.second.ID
+				members[1].Assigned["orders"] = []int32{s.partition}
+				return snapshot
+			}
+			a := New(s.options)
+			addAll(a, []byte(l.String()))
+			a.RecordAssignedMembers(snapshotAt(s.listedSince))
+			s.facts.Brokers = snapshotAt(now)
+			r := a.Snapshot(s.facts)
+
+			isExcused := strings.Contains(fmt.Sprint(r), "are in no log")
+			if isUnseen := r.Topics[0].Balance.Unseen == 10; isUnseen != c.wantUnseen || isExcused == isUnseen {
+				t.Errorf("got unseen %v and excused %v, want unseen %v:\n%+v", isUnseen, isExcused, c.wantUnseen, r)
+			}
+			if name == "it is new" && !a.MayHaveBypass(s.facts) {
+				t.Error("MayHaveBypass is false, want a second look")
+			}
+		})
+	}
+}

@@ -1,0 +1,169 @@
+package ledger
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
+	"github.com/ackproxy/ackproxy/internal/inspect/limitlog"
+	"github.com/ackproxy/ackproxy/internal/kafka/sharelag"
+	"github.com/ackproxy/ackproxy/internal/util/micros"
+	"github.com/ackproxy/ackproxy/internal/util/release"
+)
+
+// This file finds the members that bypass the proxies. Their partitions' holes cannot pass for aborted or compacted
+// records.
+
+const (
+	// NewMemberDelay is how long a proxied member may be in no log after its assignment. It covers a heartbeat, ten
+	// seconds of empty fetches, and the way of the event.
+	NewMemberDelay = 30 * time.Second
+	// maxIdleEventGap is the longest time between two events about an idle member.
+	maxIdleEventGap = 75 * micros.Second
+
+	maxIdleMembers = 1 << 16
+)
+
+// memberSightings is what is known about members apart from their deliveries. Its keys are from memberHash.
+type memberSightings struct {
+	requestedAt  map[uint64]micros.Time // the latest event about requests that a broker has confirmed
+	overflowedAt micros.Time            // when requestedAt was last cleared for lack of room
+	listedSince  map[uint64]micros.Time // the first snapshot with an assignment, for the current members
+}
+
+func memberHash(group, memberID string) uint64 { return sessionHash(group, memberID, 0) }
+
+func (s *memberSightings) recordRequests(group, memberID string, at micros.Time) {
+	if len(s.requestedAt) >= maxIdleMembers {
+		s.overflowedAt = slices.Max(slices.Collect(maps.Values(s.requestedAt)))
+		s.requestedAt = nil
+	}
+	if s.requestedAt == nil {
+		s.requestedAt = map[uint64]micros.Time{}
+	}
+	key := memberHash(group, memberID)
+	s.requestedAt[key] = max(s.requestedAt[key], at)
+}
+
+// RecordAssignedMembers takes the snapshots of the brokers in their order, because no broker says when a member has
+// joined. View calls it for its own snapshot.
+func (l *Ledger) RecordAssignedMembers(snapshot *sharelag.Snapshot) {
+	if snapshot == nil {
+		return
+	}
+	listedSince := map[uint64]micros.Time{}
+	for name, g := range snapshot.Groups {
+		for _, m := range g.Members {
+			if key := memberHash(name, m.ID); len(m.Assigned) > 0 {
+				listedSince[key] = cmp.Or(l.sightings.listedSince[key], micros.FromTime(snapshot.At))
+			}
+		}
+	}
+	l.sightings.listedSince = listedSince
+}
+
+// membersInNoLog returns the assigned members of a topic that either bypass the proxies or have just joined.
+func (v *View) membersInNoLog(t *Topic) []sharelag.Member {
+	g := v.BrokerGroup(t)
+	if g == nil || !v.wouldLogEachMember(t.Group.Name) {
+		return nil
+	}
+
+	hasDeliveries := map[string]bool{}
+	for _, m := range v.ByGroup[t.Group.Name] {
+		hasDeliveries[m.ID] = true
+	}
+	if hasDeliveries[Others] {
+		return nil
+	}
+
+	return slices.DeleteFunc(slices.Clone(g.Members), func(m sharelag.Member) bool {
+		isLogged := hasDeliveries[m.ID] || v.sightings.requestedAt[memberHash(t.Group.Name, m.ID)] > 0
+		mayWorkOnUnreadTopic := v.Options.Topic != "" && len(m.Assigned) > 1
+		mayBeLimited := func(l *limitlog.Limit) bool { return l.MembersOmitted || l.NamesMember(m.ID) }
+		if isLogged || mayWorkOnUnreadTopic {
+			return true
+		}
+		return len(m.Assigned[t.Name]) == 0 || slices.ContainsFunc(v.LimitsByGroup[t.Group.Name], mayBeLimited)
+	})
+}
+
+// wouldLogEachMember reports whether the events that were read would name each of today's proxied members of a group.
+func (v *View) wouldLogEachMember(group string) bool {
+	isAboutThePresent := v.Options.Until.IsZero() && (v.upToDate || !v.isLogStillGrowing())
+	recently := v.End.Add(-maxIdleEventGap)
+	readSince := max(v.From, v.sightings.overflowedAt, micros.FromTime(v.CompleteSince))
+	if !isAboutThePresent || v.Unread != "" || readSince > recently {
+		return false
+	}
+
+	for _, s := range v.Streams {
+		if s.release.Lacks(release.FetchEvents) && !v.hasEnded(s) {
+			return false
+		}
+	}
+
+	mayHideMember := func(gap coverage.Gap) bool {
+		isRecent := gap.To.IsZero() || micros.FromTime(gap.To) >= recently
+		groups := v.GroupsAffectedBy(gap)
+		return isRecent && (groups == nil || slices.Contains(groups, group))
+	}
+	for _, gaps := range v.GapsByProxy {
+		if slices.ContainsFunc(gaps, mayHideMember) {
+			return false
+		}
+	}
+	return true
+}
+
+// bypassedPartitions returns the partitions of the members that have stayed out of the logs for too long to be new.
+func (v *View) bypassedPartitions(t *Topic) (partitions []int32) {
+	members := v.membersInNoLog(t)
+	if len(members) == 0 {
+		return nil
+	}
+
+	observedUntil := micros.FromTime(v.Brokers.At)
+	if !v.haveAllMembersLeft(t) { // files without members need not grow
+		observedUntil = min(observedUntil, v.End)
+	}
+
+	for _, m := range members {
+		listedSince := v.sightings.listedSince[memberHash(t.Group.Name, m.ID)]
+		delay := NewMemberDelay
+		mayHaveHeldBack := func(l *limitlog.Limit) bool { return l.Withholds() && l.To >= listedSince }
+		if slices.ContainsFunc(v.LimitsByGroup[t.Group.Name], mayHaveHeldBack) {
+			delay = limitlog.MaxRepeatInterval // only the next event about the limit names a new member
+		}
+		if observedUntil.Sub(listedSince) >= micros.FromDuration(delay) {
+			partitions = append(partitions, m.Assigned[t.Name]...)
+		}
+	}
+	return partitions
+}
+
+// mayHaveBypass reports whether holes are excused only because a member that is in no log may be new.
+func (v *View) mayHaveBypass() bool {
+	isExcused := func(h unloggedRange) bool { return h.Kind == HoleMaybeEmpty }
+	hasExcusedHole := func(account *Account) bool { return slices.ContainsFunc(account.Holes, isExcused) }
+	for t, accounts := range v.Accounts {
+		if slices.ContainsFunc(accounts, hasExcusedHole) && len(v.membersInNoLog(t)) > 0 {
+			return true
+		}
+	}
+	return false
+}
+
+// MayHaveBypass reports whether another look after NewMemberDelay could find a bypass. It spares the View if each
+// listed member has had a delivery or a fetch.
+func (l *Ledger) MayHaveBypass(facts ExternalFacts) bool {
+	l.RecordAssignedMembers(facts.Brokers)
+	unlogged := maps.Clone(l.sightings.listedSince)
+	for _, m := range l.members {
+		delete(unlogged, memberHash(m.Group, m.ID))
+	}
+	maps.DeleteFunc(unlogged, func(key uint64, _ micros.Time) bool { return l.sightings.requestedAt[key] > 0 })
+	return len(unlogged) > 0 && l.View(facts).mayHaveBypass()
+}
