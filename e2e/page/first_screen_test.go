@@ -225,6 +225,20 @@ func TestTenGroupsInTrouble(t *testing.T) {
 			}
 		}
 	})
+	t.Run("only an active pause comes before a loss", func(t *testing.T) {
+		const script = `Promise.all([import('/panels.js'), import('/groups.js')]).then(([{ notes }, { showGroups }]) => {
+			notes([{ kind: 'limited', reason: 'easing', text: 'ended', until: 1 }, { kind: 'limited', reason: 'easing', text: 'slow' },
+				{ kind: 'failing', text: 'fails' }, { kind: 'lost', text: 'loss', until: 1 }, { kind: 'limited', text: 'pause' },
+				{ kind: 'deliveries_limited', text: 'pause', pauses: true }], 2, 0, {}, {});
+			showGroups({ total: 2, matching: 2, rows: [{ group: 'a', limit: 'paused', paused: true, lost: true },
+				{ group: 'b', limit: 'capped', lost: true }] }, [], 'a');
+			return [...document.querySelectorAll('#notes [data-f=plain], #groups small span')].map(node => node.textContent).filter(Boolean).join();
+		})`
+		const want = "paused,records are lost,records are lost,capped,pause,loss,fails,slow"
+		if got := eval(t, ctx, chromedp.Evaluate[string](script, chromedp.EvalAwaitPromise)); got != want {
+			t.Errorf("the groups and the notes are %q, want %q", got, want)
+		}
+	})
 	t.Run("what only a fleet knows", func(t *testing.T) {
 		do(t, ctx, chromedp.EmulateViewport(1440, 900))
 		// The display is frozen, so no message replaces these values.

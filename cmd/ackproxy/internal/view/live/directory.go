@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/ackproxy/ackproxy/internal/inspect/findings"
+	"github.com/ackproxy/ackproxy/internal/inspect/limitlog"
 	"github.com/ackproxy/ackproxy/internal/inspect/triage"
 )
 
@@ -22,6 +24,23 @@ type directoryRow struct {
 	Limit string       `json:"limit,omitempty"` // the active limit, in a few words
 
 	Solved bool `json:"solved,omitempty"` // only deliberate limits remain
+	Lost   bool `json:"lost,omitempty"`   // records were lost in the period, whatever the leading finding is
+	Paused bool `json:"paused,omitempty"`
+}
+
+// rank puts only an active pause before a loss, which needs an action even after it has ended.
+func (r directoryRow) rank() int {
+	switch {
+	case r.Paused:
+		return 0
+	case r.Lost:
+		return 1
+	}
+	return 2
+}
+
+func isActivePause(l *findings.FetchLimit) bool {
+	return l.Pause && !l.Leave && !l.DryRun && l.State == limitlog.Active
 }
 
 // buildGroupDirectory returns the groups that a search finds: all of those in trouble, the selected one, and the first
@@ -45,11 +64,14 @@ func (m *model) buildGroupDirectory(s *overview, q *query) directoryView {
 		}
 
 		if g.InTrouble() || g.Group == q.group || calm <= maxGroupRows {
+			pausesGroup := func(l findings.FetchLimit) bool { return l.Group == g.Group && isActivePause(&l) }
 			v.Rows = append(v.Rows, directoryRow{
 				Group:  g.Group,
 				State:  g.State,
 				Limit:  limits[g.Group],
 				Solved: g.IsSolved(m.analysis.latest),
+				Lost:   g.HasLoss(m.analysis.latest),
+				Paused: slices.ContainsFunc(m.analysis.latest.Limits, pausesGroup),
 			})
 		}
 	}
@@ -61,6 +83,7 @@ func (m *model) buildGroupDirectory(s *overview, q *query) directoryView {
 	for _, name := range slices.Sorted(maps.Keys(found)) { // too new or too idle for the report
 		add(&triage.Group{Group: name, State: triage.NotChecked})
 	}
+	slices.SortStableFunc(v.Rows, func(a, b directoryRow) int { return a.rank() - b.rank() })
 	return v
 }
 

@@ -187,7 +187,7 @@ func (a *analysis) limitNotes(q *query) (notes []Note) {
 		if q.hidesGroup(l.Group) {
 			continue
 		}
-		n := Note{Kind: "deliveries_limited", Text: l.Text, Group: l.Group}
+		n := Note{Kind: "deliveries_limited", Text: l.Text, Group: l.Group, Pauses: isActivePause(&l)}
 		if l.Reason == event.ReasonRule {
 			n.Rule = l.Rule
 		}

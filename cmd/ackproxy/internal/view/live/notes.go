@@ -28,6 +28,8 @@ type Note struct {
 
 	EndUnknown bool `json:"end_unknown,omitempty"` // the finding may have gone on after Until
 
+	Pauses bool `json:"pauses,omitempty"` // only deliveries_limited: an active pause
+
 	Records int64  `json:"records,omitempty"` // only lock_ending, dead letters and findings
 	Bytes   int64  `json:"bytes,omitempty"`   // only dead_letters_waiting, with Policy
 	Lost    uint64 `json:"lost,omitempty"`

@@ -16,7 +16,7 @@ import { short } from './names.js';
  * @property {{ kind: string, ongoing: boolean }} [underlying]
  * @property {{ accepted: number[], failed: number[] }} timeline
  */
-/** @typedef {{ group: string, state: string, limit?: string, solved?: boolean }} Row */
+/** @typedef {{ group: string, state: string, limit?: string, solved?: boolean, lost?: boolean, paused?: boolean }} Row */
 /** @typedef {{ total: number, matching: number, rows: Row[] }} Directory */
 
 /**
@@ -77,7 +77,9 @@ function stateOf({ state, limit, solved }, trouble) {
  */
 function showGroup(node, row, trouble) {
   const { group, state, limit = '' } = row, words = stateOf(row, trouble);
-  fill(node, { name: short(group, 9.5), limit, state: words });
+  const loss = row.lost ? TROUBLES.lost : '';
+  const saysLoss = row.lost && words.endsWith(loss);
+  fill(node, { name: short(group, 9.5), pause: row.paused ? limit : '', loss, limit: row.paused ? '' : limit, state: saysLoss ? '' : words });
   node.className = trouble ? state : 'calm';
   if (row.solved) node.className = 'ended';
   node.title = group;

@@ -31,9 +31,18 @@ function sentence(note, now) {
   return [urgent, of.length ? `${of.length > 1 ? 'Groups' : 'Group'} ${names}: ${text}` : text];
 }
 
+const LOSSES = ['lost', 'payload_missing', 'dead_letters_refused'];
+
+/** Orders the problems: an active pause, losses, other urgent problems, and the rest. */
+function rank(note, all, now) {
+  if (note.kind === 'limited' && all.some(other => other.pauses && other.text === note.text)) return 0;
+  if (LOSSES.includes(note.kind)) return 1;
+  return sentence(note, now)[0] ? 2 : 3;
+}
+
 /** Shows the problems of the selected group and of the proxies. The title of the tab also counts the other groups whose trouble goes on. */
 export function notes(all, now, otherGroups, proxy, summary) {
-  const items = all.filter(item => !belongsToRules(item, all));
+  const items = all.filter(item => !belongsToRules(item, all)).sort((a, b) => rank(a, all, now) - rank(b, all, now));
   const urgent = items.filter(item => sentence(item, now)[0]).length + otherGroups;
   fill($('urgent'), { urgent: urgent ? `${plural(urgent, 'urgent problem')}` : '' });
   document.title = urgent ? `(${urgent}) ackproxy` : 'ackproxy';

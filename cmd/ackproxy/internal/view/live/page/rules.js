@@ -13,12 +13,13 @@ import { $, copy, fill, h, number, repeat } from './dom.js';
 const RULE_NOTES = ['deliveries_limited', 'rule_acted'];
 
 /**
- * Tells whether this panel shows a note. The finding about a deliberate rule is information, unless it comes with a warning.
+ * Tells whether this panel shows a note. An ended limit is information. So is a deliberate rule, unless it comes with a warning.
  * @param {Note} note
  * @param {Note[]} all
  * @returns {boolean}
  */
 export function belongsToRules(note, all) {
+  if (note.kind === 'limited' && note.until && !note.end_unknown) return true;
   const deliberate = note.kind === 'limited' && note.reason === 'rule' && !note.explanation && !note.end_unknown;
   return RULE_NOTES.includes(note.kind) || deliberate && all.some(other => other.kind === 'deliveries_limited' && other.text === note.text);
 }
