@@ -19,6 +19,7 @@ var (
 	Rules       = Release{minor: 7}                     // reads a rules file
 	FetchRules  = Release{minor: 8}                     // accepts rules with the type fetch, and states a status
 	Pacing      = Release{minor: 9}                     // applies slow start after a pause, and states its groups
+	Notes       = Release{minor: 9}                     // accepts the note of a rule
 	// reads the record of ended rules, and applies slow start after a rate limit
 	SlowStart = Release{minor: 10}
 )

@@ -86,6 +86,8 @@ func standInKubectl(args []string) int {
 			Basis:   roster.FromProxy,
 			Proxies: []roster.Proxy{standIn("pod-a", "0.9.0", read("mounted"))},
 		})
+	case strings.HasPrefix(command, "--namespace=shop auth whoami"):
+		fmt.Printf("%s", read("user"))
 	default:
 		err = fmt.Errorf("not found: %s", command)
 	}
@@ -251,4 +253,40 @@ func TestConfigMapWithAnotherKey(t *testing.T) {
 		t.Errorf("the record of team.yaml has %q, want the ended pause:\n%s", got, paused.text)
 	}
 	c.run("pause", "payouts", "--configmap", "shop/rules/other").want(t, 1, "it has no key other")
+}
+
+func TestNoteOfAPause(t *testing.T) {
+	t.Parallel()
+	c := newMockCluster(t)
+	for _, step := range []struct{ user, flag, want string }{
+		{"oidc:\"a\"}\x1b\n", "--for=1h", `oidc:"a"}`},
+		{"second", "--for=2h", `oidc:"a"}`},
+		{"second", "--note=why", "why"},
+		{"second", "--note=", ""},
+		{strings.Repeat("é", 200), "--for=3h", strings.Repeat("é", 64)},
+	} {
+		c.write("user", step.user)
+		c.run("pause", "payouts", "--configmap", "shop/rules", step.flag).want(t, 0)
+		if all, _ := rules.Parse([]byte(textOf(t, filepath.Join(c.dir, rulesKey)))); all[0].Note != step.want {
+			t.Errorf("%s: got the note %q, want %q", step.flag, all[0].Note, step.want)
+		}
+	}
+}
+
+func TestManagingTool(t *testing.T) {
+	t.Parallel()
+	const flux = `"labels": {"kustomize.toolkit.fluxcd.io/name": "apps"}`
+	for metadata, want := range map[string]string{
+		`"managedFields": [{"manager": "kubectl-create", "operation": "Update", "fieldsV1": {"f:data": {}}}]`: "",
+		`"managedFields": [{"manager": "kubectl", "operation": "Apply", "fieldsV1": {"f:data": {}}}]`:         "kubectl apply",
+		`"annotations": {"kubectl.kubernetes.io/last-applied-configuration": "{}"}`:                           "kubectl apply",
+		flux + `, "annotations": {"kustomize.toolkit.fluxcd.io/ssa": "IfNotPresent"}`:                         "",
+		flux: "Flux",
+	} {
+		var c configMapObject
+		err := json.Unmarshal([]byte(`{"metadata": {`+metadata+`}}`), &c)
+		if got := c.managingTool(); err != nil || got != want {
+			t.Errorf("%s: got %q and %v, want %q", metadata, got, err, want)
+		}
+	}
 }

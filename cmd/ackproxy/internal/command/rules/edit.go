@@ -78,6 +78,9 @@ type request struct {
 	waitsForDrain bool   // it waits until nothing is held
 	successText   string // a sentence for when the change is active
 	undoCommand   string // a command
+
+	// onProxiesKnown may change the result of plan. It may be nil.
+	onProxiesKnown func(*edit)
 }
 
 // store is where a rules file is kept.
@@ -241,6 +244,13 @@ func (e *edit) checkAndWriteChange() error {
 	queryCtx, cancel := failover.WithTimeout(e.ctx, checkTimeout)
 	e.initial = e.observe(queryCtx, nil)
 	cancel()
+
+	if e.onProxiesKnown != nil {
+		e.onProxiesKnown(e)
+		if _, err := e.applyChangeInMemory(text); err != nil {
+			return fmt.Errorf("%s: %w", e.store, err)
+		}
+	}
 
 	if err := e.checkChange(); err != nil {
 		return fmt.Errorf("nothing was changed: %w", err)

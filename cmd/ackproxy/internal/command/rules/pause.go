@@ -1,6 +1,7 @@
 package rules
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -41,7 +42,8 @@ requires. A second pause of a group, or of the same pod, replaces the first.
 	f := cmd.Flags()
 	f.StringVar(&length, "for", "", "end the pause after this `DURATION`, such as 30m (default: at ackproxy resume)")
 	f.BoolVar(&wait, "wait", false, "also wait until the members hold no records")
-	f.StringVar(&p.Note, "note", "", "`TEXT` that says who has paused and why, for status, report and the audit log")
+	f.StringVar(&p.Note, "note", "",
+		"`TEXT` for status, report and the audit log (default: the running pause's note, or your user name)")
 	f.BoolVar(&p.NoSlowStart, "no-ease", false, "disable slow start after the pause, for bulk workloads")
 	f.StringVar(&p.Pod, "pod", "",
 		"remove from the group only the members of the sidecar with this `NAME`, as in ackproxy status")
@@ -63,29 +65,43 @@ requires. A second pause of a group, or of the same pod, replaces the first.
 			p.Until = time.Now().Add(d).Round(time.Second)
 		}
 
-		entry, err := p.Entry()
-		if err != nil {
+		if _, err := p.Entry(); err != nil {
 			return cli.UsageErrorf("%s", term.Visible(err.Error()))
 		}
 
+		var user string
+		hasNote := cmd.Flags().Changed("note")
 		plan := func(d *ruleedit.Document) (change, error) {
-			if old := d.Rule(entry.Name); old != nil {
-				if _, added := ruleedit.PauseFromRule(old); !added {
-					return change{},
-						fmt.Errorf("its rule %s is not one that this command has added (rename it)", entry.Name)
-				}
+			if !hasNote {
+				p.Note = cmp.Or(runningNote(d, p.Name()), user)
 			}
-			return change{add: []*ruleedit.Entry{entry}}, nil
+			return planPause(d, &p)
+		}
+		lookUpUser := func(e *edit) {
+			if !hasNote && p.Note == "" {
+				user = e.userForNote()
+			}
 		}
 
 		return o.runEdit(cmd, request{
-			plan:          plan,
-			waitsForDrain: wait,
-			successText:   describePause(&p),
-			undoCommand:   commandForSameTarget(cmd, []string{"resume"}, args),
+			plan:           plan,
+			onProxiesKnown: lookUpUser,
+			waitsForDrain:  wait,
+			successText:    describePause(&p),
+			undoCommand:    commandForSameTarget(cmd, []string{"resume"}, args),
 		})
 	}
 	return cmd
+}
+
+func planPause(d *ruleedit.Document, p *ruleedit.Pause) (change, error) {
+	if old := d.Rule(p.Name()); old != nil {
+		if _, added := ruleedit.PauseFromRule(old); !added {
+			return change{}, fmt.Errorf("its rule %s is not one that this command has added (rename it)", old.Name)
+		}
+	}
+	entry, err := p.Entry()
+	return change{add: []*ruleedit.Entry{entry}}, err
 }
 
 func checkGroupAndPodNames(cmd *cobra.Command, group, pod string) error {
