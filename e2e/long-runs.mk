@@ -140,6 +140,7 @@ k8s-pods: ## test real pods with kubelet, containerd and runc; needs root
 	unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestChaosInPods ./e2e/k8s/node
 	unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestOnCall ./e2e/k8s/node
 	unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestPluginInPods ./e2e/k8s/node
+	unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestTeamsInPods ./e2e/k8s/node
 
 k8s-plugin: export CLUSTER_PREBUILT = 1
 k8s-plugin: ## handle an incident in real pods with "kubectl ackproxy" and the ACLs of the roles; needs root
@@ -148,6 +149,7 @@ k8s-plugin: ## handle an incident in real pods with "kubectl ackproxy" and the A
 	go test -tags k8s -count 1 -run TestDownloads ./e2e/k8s/node
 	.ci/tool -n helm
 	unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestPluginInPods ./e2e/k8s/node
+	unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestTeamsInPods ./e2e/k8s/node
 
 k8s-playground: ## run the cluster of k8s-pods until Ctrl-C, to try the manual by hand; needs root. Options: KUBERNETES_VERSION=1.34.3 BROKERS=3 SASL=1 CLUSTER_PREBUILT=1
 	e2e/k8s/cluster/build.sh

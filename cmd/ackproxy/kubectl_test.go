@@ -28,6 +28,10 @@ in_pod() {
   ./ackproxy "${@:2}" || { status=$?; echo "command terminated with exit code $status" >&2; exit $status; }
 }
 case "$*" in
+  *context=team*namespace=ackproxy* | *context=team*--all-namespaces | *context=viewer*namespace=ackproxy*exec*)
+    echo 'Error from server (Forbidden): pods is forbidden: User "engineer" cannot' >&2; exit 1 ;;
+  *context=guest*metadata.namespace* | *'namespace=shop get deployments'*) ;;
+  *metadata.namespace*) printf shop ;;
   *context=old-image*exec*version*) exec ./ackproxy version --output=json ;;
   *context=cut-once*exec*version*) in_pod "$@" ;;
   *context=cut-and-down*exec*version*) exit 1 ;;
@@ -100,6 +104,12 @@ func TestKubectlPlugin(t *testing.T) {
 		{args: "dlq redrive --context old-image"},
 		{args: "dlq discard --context prod", call: `"user":"alice"`},
 		{args: "dlq redrive --context prod", call: `"user":"alice"`},
+		{args: "report --context team", output: "operator of the namespace shop", call: "=shop exec pod/ackproxy-operator-"},
+		{args: "report --context viewer", call: "=shop exec pod/ackproxy-operator-"},
+		{args: "dlq redrive --context team", call: "=shop exec pod/ackproxy-operator-"},
+		{args: "dlq redrive -n shop", call: "=ackproxy exec pod/ackproxy-operator-"},
+		{args: "dlq redrive --context team --chart-namespace ackproxy", status: 125, output: "records of every team"},
+		{args: "pause billing --context team", status: 1, output: "looking only in", call: "=shop --context=team get configmap"},
 		{args: "status --context guest", status: 125, output: "create pods/exec"},
 	} {
 		t.Run(c.args, func(t *testing.T) {

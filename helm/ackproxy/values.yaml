@@ -7,6 +7,7 @@ brokers:
   ids: []
 
 # Rules that change or delay acknowledgements. Once this is a list, even [], a change reaches the pods without a rollout.
+# But Helm then owns the rules, so an upgrade ends a pause, or fails: see docs/gitops.md.
 # rules:
 #   - {name: retry-first, match: {group: billing, type: reject, delivery_count: 1..3}, do: {change: release, delay: 1s}}
 

@@ -21,17 +21,26 @@ listener.name.tls.scram-sha-512.sasl.jaas.config=org.apache.kafka.common.securit
 allow.everyone.if.no.acl.found=false
 super.users=User:ANONYMOUS;User:billing`
 
+func addUser(t *testing.T, c *kafka.Cluster, user string) {
+	t.Helper()
+	credential := kadm.UpsertSCRAM{User: user, Mechanism: kadm.ScramSha512, Iterations: 4096, Password: kafka.Password(user)}
+	done, err := c.Admin().AlterUserSCRAMs(t.Context(), nil, []kadm.UpsertSCRAM{credential})
+	check(t, err)
+	check(t, done.Error())
+}
+
 // addUsers creates the users of the recipe, with the ACLs of the guide. It writes billing into dir as a chart, a
 // manifest and a kustomization.
 func addUsers(t *testing.T, c *kafka.Cluster, dir string) {
 	t.Helper()
 	for _, role := range roles {
-		user := "ackproxy-" + role
-		credential := kadm.UpsertSCRAM{User: user, Mechanism: kadm.ScramSha512, Iterations: 4096, Password: kafka.Password(user)}
-		done, err := c.Admin().AlterUserSCRAMs(t.Context(), nil, []kadm.UpsertSCRAM{credential})
-		check(t, err)
-		check(t, done.Error())
+		addUser(t, c, "ackproxy-"+role)
 	}
+
+	// "ackproxy acls" connects as each user. The mount ends with the test's mount namespace.
+	hosts := dir + "/hosts"
+	check(t, os.WriteFile(hosts, []byte("127.0.0.1 localhost\n"+nodeIP+" kafka.example.com\n"), 0o644))
+	run(t, "", "mount", "--bind", hosts, "/etc/hosts")
 	check(t, kafka.InstallACLTool(t.Context(), dir+"/bin"))
 	run(t, "", "bash", "-c", shell+block(t, "ackproxy acls"), "bash", dir) // a JVM for each ACL can outlast the timeout of paste
 

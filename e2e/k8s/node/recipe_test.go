@@ -113,7 +113,7 @@ ssl.keystore.location=` + dir + "/broker.pem"
 
 var roles = []string{"proxy", "reader", "operator"}
 
-// writeProperties writes ROLE.properties. Only pods resolve the brokers' name, so the administrator uses the other port.
+// writeProperties writes ROLE.properties. The administrator uses the port without authentication.
 func (s setup) writeProperties(t *testing.T, dir string) {
 	check(t, os.WriteFile(dir+"/admin.properties", []byte("bootstrap.servers="+nodeIP+":9092\n"), 0o600))
 	for _, role := range roles {

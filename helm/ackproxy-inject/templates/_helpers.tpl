@@ -67,5 +67,31 @@ spec:
 
 {{/* Not empty if the cluster has MutatingAdmissionPolicy on by default. Without it, "ackproxy inject" adds the sidecar. */}}
 {{- define "inject.byLabel" -}}
-{{- if semverCompare ">=1.36.0-0" .Capabilities.KubeVersion.Version }}true{{ end }}
+{{- if and (ne (toString .Values.injectByLabel) "false") (semverCompare ">=1.36.0-0" .Capabilities.KubeVersion.Version) }}true{{ end }}
+{{- end }}
+
+{{/* The metadata of one of the chart's own pods. It takes root, name and annotations. The chart's own keys win, because selectors need them. */}}
+{{- define "inject.podMetadata" -}}
+{{- $labels := dict "app.kubernetes.io/name" .name "app.kubernetes.io/instance" .root.Release.Name "ackproxy.io/inject" "false" -}}
+labels:
+  {{- merge $labels (.root.Values.podLabels | default dict) | toYaml | nindent 2 }}
+{{- with merge (.annotations | default dict) (.root.Values.podAnnotations | default dict) }}
+annotations:
+  {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- end }}
+
+{{/* What the specs of the chart's own pods have in common. */}}
+{{- define "inject.podSpec" -}}
+automountServiceAccountToken: false
+enableServiceLinks: false # their variables would begin with ACKPROXY_, like settings
+{{- with .Values.imagePullSecrets }}
+imagePullSecrets: {{ toJson (uniq .) }}
+{{- end }}
+{{- with .Values.nodeSelector }}
+nodeSelector: {{ toJson . }}
+{{- end }}
+{{- with .Values.tolerations }}
+tolerations: {{ toJson . }}
+{{- end }}
 {{- end }}

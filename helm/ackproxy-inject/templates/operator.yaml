@@ -38,20 +38,13 @@ metadata:
     {{- include "inject.labels" . | nindent 4 }}
 template:
   metadata:
-    labels:
-      app.kubernetes.io/name: ackproxy-operator
-      app.kubernetes.io/instance: {{ .Release.Name }}
-      ackproxy.io/inject: "false"
+    {{- include "inject.podMetadata" (dict "root" . "name" "ackproxy-operator") | nindent 4 }}
   spec:
     restartPolicy: Never
     activeDeadlineSeconds: {{ $operator.deadlineSeconds | default 3600 | int64 }}
-    automountServiceAccountToken: false
-    enableServiceLinks: false
+    {{- include "inject.podSpec" . | nindent 4 }}
     {{- with $operator.serviceAccountName }}
     serviceAccountName: {{ quote . }}
-    {{- end }}
-    {{- with .Values.imagePullSecrets }}
-    imagePullSecrets: {{ toJson (uniq .) }}
     {{- end }}
     containers:
       - name: operator

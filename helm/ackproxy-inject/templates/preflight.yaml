@@ -41,19 +41,11 @@ spec:
   ttlSecondsAfterFinished: 3600
   template:
     metadata:
-      labels: # those of the page, so that the same network policies apply
-        app.kubernetes.io/name: ackproxy-live
-        app.kubernetes.io/instance: {{ .Release.Name }}
-        ackproxy.io/inject: "false"
-      annotations:
-        ackproxy.io/stand-in: not a password
+      {{- /* It has the web UI's labels, so that the same network policies apply. */}}
+      {{- include "inject.podMetadata" (dict "root" . "name" "ackproxy-live" "annotations" (dict "ackproxy.io/stand-in" "not a password")) | nindent 6 }}
     spec:
       restartPolicy: Never
-      automountServiceAccountToken: false
-      enableServiceLinks: false
-      {{- with .Values.imagePullSecrets }}
-      imagePullSecrets: {{ toJson (uniq .) }}
-      {{- end }}
+      {{- include "inject.podSpec" . | nindent 6 }}
       containers:
         - name: validate
           {{- toYaml (pick $sidecar "image" "imagePullPolicy" "envFrom" "securityContext") | nindent 10 }}

@@ -151,6 +151,9 @@ func (v *visitor) injectIntoTemplate(template, owner object) error {
 	}
 
 	warnings = append(warnings, p.ineffectiveAnnotationWarnings(owner)...)
+	if p.injectLabel != "false" && !equalJSON(before, template) {
+		warnings = append(warnings, v.hashedRulesWarnings(p.ackproxyAnnotation("rules"), v.options.namespace)...)
+	}
 	for _, w := range warnings {
 		v.Warnings = append(v.Warnings, v.messagePrefix(owner)+w)
 	}

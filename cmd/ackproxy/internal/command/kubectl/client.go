@@ -9,6 +9,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -89,7 +90,7 @@ func runKubectl(cmd *exec.Cmd, permission string) ([]byte, error) {
 		cmd.Stdin = os.Stdin
 	}
 	var messages bytes.Buffer
-	cmd.Stderr = io.MultiWriter(os.Stderr, &messages)
+	cmd.Stderr = io.MultiWriter(withoutRefusals{os.Stderr}, &messages)
 
 	out, err := cli.SubprocessOutput(cmd)
 	if err != nil {
@@ -98,13 +99,26 @@ func runKubectl(cmd *exec.Cmd, permission string) ([]byte, error) {
 	return out, nil
 }
 
+var refusalLine = regexp.MustCompile(`(?m)^[Ee]rror.*forbidden: User.*\n?`)
+
+// withoutRefusals drops kubectl's messages about missing permissions, because another namespace may do. If none does,
+// the plugin's error has the message.
+type withoutRefusals struct{ out io.Writer }
+
+// Write implements io.Writer.
+func (w withoutRefusals) Write(p []byte) (int, error) {
+	_, err := w.out.Write(refusalLine.ReplaceAll(p, nil))
+	return len(p), err
+}
+
 // explainKubectlFailure reads kubectl's messages, because its exit code is 1 for every failure.
 func explainKubectlFailure(err error, messages, permission string) error {
 	switch {
 	case errors.Is(err, exec.ErrNotFound):
 		return errors.New("kubectl is not in PATH (install it)")
-	case strings.Contains(messages, "forbidden: User"):
-		return fmt.Errorf("%w (ask for a role that may %s: see docs/reference/kubectl.md)", errForbidden, permission)
+	case refusalLine.MatchString(messages):
+		return fmt.Errorf("%w (ask for a role that may %s: see docs/reference/kubectl.md)\n%s", errForbidden, permission,
+			strings.TrimSpace(refusalLine.FindString(messages)))
 	}
 	return fmt.Errorf("kubectl could not %s: %w", permission, err)
 }

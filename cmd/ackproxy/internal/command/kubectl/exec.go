@@ -43,26 +43,11 @@ func (i *invocation) runInPod(ctx context.Context) error {
 		defer input.Close()
 	}
 
-	run := func(t execTarget) error { return i.execInContainer(ctx, t, session, input) }
-	if i.needsOperatorRole() {
-		err := i.withOperatorPod(ctx, run)
-		if !errors.Is(err, errNotFound) {
-			return err
-		}
-		missing := i.missingChartObjectError("PodTemplate "+operatorName,
-			"operator.enabled and operator.kafkaClient.secret")
-		if !i.isCommand("explain", "dlq inspect") {
-			return missing
-		}
-		// These commands print no values, and the web UI's user may be allowed to read their topics.
-		fmt.Fprintln(os.Stderr, "warning: running as the web UI's user, because", missing)
-	}
-
-	live, err := i.findWebUIContainer(ctx)
-	if err != nil {
-		return err
-	}
-	return run(live)
+	args := i.args
+	return i.withTarget(ctx, func(t execTarget) error {
+		i.args = slices.Clone(args) // without the flags for a forbidden container
+		return i.execInContainer(ctx, t, session, input)
+	})
 }
 
 // redirectInputToStdin returns what the command reads as standard input, or nil.
@@ -92,6 +77,7 @@ func (i *invocation) redirectInputToStdin(s *session) (*os.File, error) {
 	return file, nil
 }
 
+// findWebUIContainer returns errNotFound if the chart has no web UI.
 func (i *invocation) findWebUIContainer(ctx context.Context) (execTarget, error) {
 	var deployment struct {
 		Spec struct {
@@ -101,9 +87,6 @@ func (i *invocation) findWebUIContainer(ctx context.Context) (execTarget, error)
 	}
 
 	err := i.getChartObject(ctx, "deployments", liveName, &deployment)
-	if errors.Is(err, errNotFound) {
-		err = i.missingChartObjectError("Deployment "+liveName, "live.enabled and audit.topic")
-	}
 	if err == nil && deployment.Spec.Replicas == 0 {
 		err = fmt.Errorf("%s has no pod (run: %s)",
 			liveName, i.suggestKubectlCommand("scale", "deployment/"+liveName, "--replicas", "1"))
@@ -212,7 +195,7 @@ func relayKubectlStderr(from io.Reader) (last string, commandHasExited bool) {
 		if strings.HasPrefix(line, "command terminated with exit code ") {
 			commandHasExited = true
 		} else if line != "" {
-			fmt.Fprint(os.Stderr, line)
+			fmt.Fprint(withoutRefusals{os.Stderr}, line)
 			last = line
 		}
 		if err != nil {

@@ -33,7 +33,7 @@ Usage:
   kubectl ackproxy COMMAND [flags]
 
 Commands:
-  report, status, explain, tail, audit, validate   run in the pod of the web UI
+  report, status, explain, tail, audit, validate   run in the pod of the web UI, or else as the operator
   pause, resume, rules                             edit the rules ConfigMap of an application
   dlq, and the searches of explain                 run in a short-lived pod, as the operator
 
@@ -47,7 +47,7 @@ The exit code is the command's own, or 125 if it could not be started or has no 
 
 const flagsHelp = `
 Flags of the plugin. Brokers and credentials come from the chart, so their flags do not apply:
-  -n, --namespace NAME         the application's namespace, for rule changes (default: where the group runs)
+  -n, --namespace NAME         the application's namespace, for rule changes and a team's own operator
       --chart-namespace NAME   the namespace of the chart (default ackproxy)
       --context NAME           kubectl's context
       --kubeconfig FILE        kubectl's configuration
@@ -127,9 +127,7 @@ func (i *invocation) dispatch() error {
 		return i.editRules(context.Background())
 	}
 
-	// Each of these signals must leave time to delete the operator's pod.
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP,
-		syscall.SIGPIPE)
+	ctx, stop := notifyAtInterrupt(context.Background())
 	defer stop()
 
 	err := i.runInPod(ctx)
@@ -144,6 +142,11 @@ func (i *invocation) dispatch() error {
 			"(run the command again to continue, or add --dry-run to count the rest)")
 	}
 	return exit
+}
+
+// notifyAtInterrupt catches each signal that must leave time to delete the operator's pod.
+func notifyAtInterrupt(ctx context.Context) (context.Context, context.CancelFunc) {
+	return signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGPIPE)
 }
 
 // isPluginCommand reports whether the plugin has a place to run the command.

@@ -44,6 +44,9 @@ func (i *invocation) findConfigMap(ctx context.Context) (string, error) {
 
 	if len(candidates) > 1 {
 		concerned, err := i.findPodsWithGroupOrRule(ctx)
+		if exit, ok := errors.AsType[*cli.ExitError](err); ok {
+			return "", exit
+		}
 		if err != nil {
 			fmt.Fprintln(os.Stderr, "warning: it is not known which pods serve the group:", err)
 		}
@@ -75,19 +78,36 @@ func (i *invocation) findConfigMap(ctx context.Context) (string, error) {
 		strings.Join(commands, "\n  "))
 }
 
-// listRulesConfigMaps returns the names of the sidecars' pods by their rules ConfigMap.
-func (i *invocation) listRulesConfigMaps(ctx context.Context) (map[string][]string, error) {
-	args := []string{"get", "pods", "--output=json"}
-	permission := "list pods in the namespace " + i.namespace
-	if i.namespace == "" {
-		args = append(args, "--all-namespaces")
-		permission = "list pods in all namespaces"
+// listPods returns the pods of -n or of all namespaces. If the latter is forbidden, it tries the user's own namespace.
+func (i *invocation) listPods(ctx context.Context) (asJSON []byte, err error) {
+	list := func(namespace, where string, flags ...string) ([]byte, error) {
+		args := append([]string{"get", "pods", "--output=json"}, flags...)
+		return runKubectl(i.kubectlCmd(ctx, namespace, args...), "list pods in "+where)
+	}
+	if i.namespace != "" {
+		return list(i.namespace, "the namespace "+i.namespace)
 	}
 
-	out, err := runKubectl(i.kubectlCmd(ctx, i.namespace, args...), permission)
-	if errors.Is(err, errForbidden) && i.namespace == "" {
-		err = fmt.Errorf("add -n with the application's namespace; without it, %w", err)
+	asJSON, err = list("", "all namespaces", "--all-namespaces")
+	if !errors.Is(err, errForbidden) {
+		return asJSON, err
 	}
+
+	namespace, where := "", "the namespace of your context"
+	if i.namesChartNamespace() {
+		namespace, where = i.chartNamespace, "the namespace "+i.chartNamespace
+	}
+	asJSON, ownErr := list(namespace, where)
+	if ownErr != nil {
+		return nil, fmt.Errorf("add -n with the application's namespace; without it, %w", err)
+	}
+	fmt.Fprintf(os.Stderr, "looking only in %s, because you may not list the pods of all namespaces\n", where)
+	return asJSON, nil
+}
+
+// listRulesConfigMaps returns the names of the sidecars' pods by their rules ConfigMap.
+func (i *invocation) listRulesConfigMaps(ctx context.Context) (map[string][]string, error) {
+	out, err := i.listPods(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -133,14 +153,19 @@ func (i *invocation) findPodsWithGroupOrRule(ctx context.Context) (map[string]bo
 		return map[string]bool{pod: true}, nil
 	}
 
-	live, err := i.findWebUIContainer(ctx)
-	if err != nil {
-		return nil, err
-	}
+	ctx, stop := notifyAtInterrupt(ctx)
+	defer stop()
 
-	status := i.kubectlCmd(ctx, i.chartNamespace, "exec", live.object, "--container=live", "--",
-		"/ackproxy", "status", "--output=json", "--from="+live.container.envValue(fromVariable))
-	out, err := runKubectl(status, i.describeInChartNamespace("create pods/exec"))
+	var out []byte
+	err := i.withTarget(ctx, func(t execTarget) (err error) {
+		status := i.kubectlCmd(ctx, i.chartNamespace, "exec", t.object, "--container="+t.container.Name, "--",
+			"/ackproxy", "status", "--output=json", "--from="+t.container.envValue(fromVariable))
+		out, err = runKubectl(status, i.describeInChartNamespace("create pods/exec"))
+		return err
+	})
+	if errors.Is(ctx.Err(), context.Canceled) {
+		return nil, &cli.ExitError{Status: statusInterrupted}
+	}
 	if err != nil {
 		return nil, err
 	}
