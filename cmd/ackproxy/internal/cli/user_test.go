@@ -22,7 +22,9 @@ func TestLookUpUser(t *testing.T) {
 		"echo unknown command; exit 1":     osUser,
 		"true":                             osUser,
 	} {
-		kubectl := func(ctx context.Context, _ ...string) *exec.Cmd { return exec.CommandContext(ctx, "sh", "-c", script) }
+		kubectl := func(ctx context.Context, _ ...string) *exec.Cmd {
+			return exec.CommandContext(ctx, "sh", "-c", script)
+		}
 		if got := LookUpUser(t.Context(), kubectl); got != want {
 			t.Errorf("%s: got %q, want %q", script, got, want)
 		}

@@ -58,8 +58,8 @@ type Entry struct {
 	Target, Group  string
 	Value          int64
 
-	// IsExact limits a discard to the record with Checksum. A discard of 0.11.0 covers all records at its offset, because
-	// that release wrote one entry for all of them.
+	// IsExact limits a discard to the record with Checksum. A discard of 0.11.0 covers all records at its offset,
+	// because that release wrote one entry for all of them.
 	IsExact bool
 	// User is who has replayed or discarded the record, as the writer claims. It may be empty.
 	User string

@@ -114,7 +114,8 @@ func TestInspectFindsConfiguredNames(t *testing.T) {
 func TestSkippedRecordsGiveBoundedOutput(t *testing.T) {
 	var list strings.Builder
 	for i := range 500 {
-		fmt.Fprintf(&list, `{"topic":"orders","topic_id":"AQAAAAAAAAAAAAAAAAAAAA","partition":%d,"first":0,"last":0}`+"\n", i)
+		fmt.Fprintf(&list,
+			`{"topic":"orders","topic_id":"AQAAAAAAAAAAAAAAAAAAAA","partition":%d,"first":0,"last":0}`+"\n", i)
 	}
 	r := wantOutput(t, list.String(), "redrive --records - --reread orders --bootstrap "+withLetters(t, 0), 1,
 		"orders/0/0 is skipped", "480 more skipped", "500 skipped")
@@ -139,7 +140,8 @@ func TestShowPrintsOpenDeadLettersFirst(t *testing.T) {
 			got += match[1]
 		}
 		if isCut := len(want) < 6; got != want || strings.Contains(r.Err, "--limit 0 prints all") != isCut {
-			t.Errorf("%s: got the offsets %s and %q, want %s, and a hint only if some are left out", flags, got, r.Err, want)
+			t.Errorf("%s: got the offsets %s and %q, want %s, and a hint only if some are left out",
+				flags, got, r.Err, want)
 		}
 	}
 }
