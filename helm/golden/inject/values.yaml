@@ -42,14 +42,14 @@ spec:
   template:
     metadata:
       labels:
+        ackproxy.io/inject: "false"
         app.kubernetes.io/instance: inject
         app.kubernetes.io/name: ackproxy-live
-        ackproxy.io/inject: "false"
     spec:
       automountServiceAccountToken: false
-      serviceAccountName: "reader"
       enableServiceLinks: false # their variables would begin with ACKPROXY_, like settings
       imagePullSecrets: [{"name":"registry"}]
+      serviceAccountName: "reader"
       containers:
         - name: live
           envFrom:
@@ -851,16 +851,16 @@ spec:
   ttlSecondsAfterFinished: 3600
   template:
     metadata:
-      labels: # those of the page, so that the same network policies apply
-        app.kubernetes.io/name: ackproxy-live
-        app.kubernetes.io/instance: inject
+      labels:
         ackproxy.io/inject: "false"
+        app.kubernetes.io/instance: inject
+        app.kubernetes.io/name: ackproxy-live
       annotations:
         ackproxy.io/stand-in: not a password
     spec:
       restartPolicy: Never
       automountServiceAccountToken: false
-      enableServiceLinks: false
+      enableServiceLinks: false # their variables would begin with ACKPROXY_, like settings
       imagePullSecrets: [{"name":"registry"}]
       containers:
         - name: validate
