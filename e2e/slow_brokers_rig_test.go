@@ -128,15 +128,27 @@ func (r *slowRig) startConsumers(direct, proxied int) {
 
 // awaitRecords returns how long after a fault the last consumer got a record again.
 func (r *slowRig) awaitRecords(consumers []*client.Client, faultAt time.Time) (recovery time.Duration) {
-	isNew := func(e client.Event) bool { return e.Event == "ack" && e.At.After(faultAt.Add(3*time.Second)) }
 	for _, consumer := range consumers {
 		testkit.Within(r.T, 3*time.Minute, consumer.ID+" to get records again", func() bool {
-			return slices.ContainsFunc(consumer.Events(), isNew)
+			return hasRecordAfter(consumer, faultAt)
 		})
-		events := consumer.Events()
-		recovery = max(recovery, events[slices.IndexFunc(events, isNew)].At.Sub(faultAt))
+		recovery = max(recovery, firstRecordAfter(consumer, faultAt).Sub(faultAt))
 	}
 	return recovery.Round(time.Second)
+}
+
+func hasRecordAfter(consumer *client.Client, faultAt time.Time) bool {
+	return !firstRecordAfter(consumer, faultAt).IsZero()
+}
+
+// firstRecordAfter leaves out the records that the consumer may have fetched before the fault.
+func firstRecordAfter(consumer *client.Client, faultAt time.Time) time.Time {
+	for _, e := range consumer.Events() {
+		if e.Event == "ack" && e.At.After(faultAt.Add(3*time.Second)) {
+			return e.At
+		}
+	}
+	return time.Time{}
 }
 
 // awaitWrites waits until each Reject so far has a complete dead letter, and the audit topic has an event of each consumer

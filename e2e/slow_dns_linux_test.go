@@ -197,6 +197,16 @@ func (r *dnsRig) compareRecovery(event string, disturb func()) {
 	disturb()
 	for i, kind := range client.Kinds {
 		proxied := r.awaitRecords(r.proxied[i:i+1], faultAt)
+		// The dial timeout of franz-go includes the lookup, so its direct consumer may never recover.
+		deadline := faultAt.Add(max(time.Minute, proxied))
+		for !hasRecordAfter(r.direct[i], faultAt) && time.Now().Before(deadline) {
+			time.Sleep(time.Second)
+		}
+		if !hasRecordAfter(r.direct[i], faultAt) {
+			r.Logf("%s, %s, %s: direct not within a minute, proxied %v", r.zone, event, kind, proxied)
+			continue
+		}
+
 		direct := r.awaitRecords(r.direct[i:i+1], faultAt)
 		r.Logf("%s, %s, %s: direct %v, proxied %v", r.zone, event, kind, direct, proxied)
 		if proxied > 2*direct {
