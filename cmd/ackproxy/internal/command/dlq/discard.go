@@ -42,8 +42,8 @@ Exit codes:
   1  matching dead letters wait in the spool of -c, no record was a dead letter, or the
      command could not finish
   2  the configuration or the command line is wrong` + clusterHelp + filterHelp,
-		Example: `  ackproxy dlq discard -c ackproxy.yaml --topic dlq.orders --filter key=order-17
-  ackproxy dlq discard -c ackproxy.yaml --topic dlq.orders --all --dry-run`,
+		Example: `  ackproxy dlq discard -c ackproxy.yaml --topic dlq.orders --filter key=order-17 --dry-run
+  ackproxy dlq discard -c ackproxy.yaml --topic dlq.orders --filter key=order-17`,
 		Args: cobra.NoArgs,
 	}
 
