@@ -20,7 +20,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/testkit/testenv"
 )
 
-var advisesRights = regexp.MustCompile(`(?i)\b(allow|grant) |no permission|AUTHORIZATION_FAILED|assumed|lacks Describe`)
+var advisesRights = regexp.MustCompile(`(?i)\b(allow|grant) |no permission|AUTHORIZATION_FAILED|assumed|lacks Describe|cannot be seen`)
 
 // newShell returns a function that runs commands in a directory, with ackproxy and kafka-acls.sh. They must succeed.
 func newShell(t *testing.T, home string) func(commands string, want ...string) string {

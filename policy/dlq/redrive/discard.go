@@ -52,6 +52,9 @@ func Discard(ctx context.Context, o DiscardOptions) (DiscardResult, error) {
 	}
 	d := discarder{DiscardOptions: o, now: time.Now(), result: DiscardResult{Topic: o.Topic, DryRun: o.DryRun}}
 	err := d.discardAll(ctx)
+	if d.replayed > 0 {
+		o.Warn(fmt.Sprintf("records that were already replayed: %d (a discard does not take their copies back)", d.replayed))
+	}
 	return d.result, err
 }
 
@@ -64,6 +67,9 @@ type discarder struct {
 	catalog *catalog
 	history *historyLog
 	pending []history.Entry // entries that are not written yet
+
+	replays  pastReplays
+	replayed int // discarded records that are in replays
 
 	unchecked []*deadLetter // dead letters whose record must be checked in the topic Reread
 }
@@ -121,7 +127,11 @@ func (d *discarder) readHistory(ctx context.Context) (err error) {
 
 	d.history = log
 	log.loadConfigs(ctx)
-	return log.readToEnd(ctx, false, d.catalog.addHistoryEntry)
+	d.replays = newPastReplays()
+	return log.readToEnd(ctx, false, func(entry *history.Entry) {
+		d.catalog.addHistoryEntry(entry)
+		d.replays.addHistoryEntry(entry)
+	})
 }
 
 func (d *discarder) countAndDiscardIfSelected(rec *kgo.Record) {
@@ -142,6 +152,10 @@ func (d *discarder) queueDiscardEntry(dead *deadLetter) {
 		d.result.Duplicates++
 		return
 	}
+	if targets, _ := d.replays.find(dead.source); len(targets) > 0 {
+		d.replayed++
+	}
+
 	entry := dead.source
 	entry.Kind = history.Discarded
 	entry.Target = ""
