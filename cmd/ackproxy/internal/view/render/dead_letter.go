@@ -44,7 +44,7 @@ func (w *storyWriter) writeDLQInspectCommand() {
 	}
 
 	id := fmt.Sprintf("%s/%s/%d/%d", r.Group, r.TopicID, r.Partition, r.Offset)
-	w.text.WriteString("This command finds it:\n  " +
+	w.text.WriteString("This command finds it, until retention removes it:\n  " +
 		suggest.Command(append(args, "--letters", "--filter", suggest.Filter("id", id))...) + "\n")
 
 	if w.clusterFlags == nil && !isDemo(s) && !suggest.ViaKubectl() {
