@@ -95,3 +95,27 @@ func TestEachKeySelects(t *testing.T) {
 		}
 	})
 }
+
+func TestEachEmptyListIsReported(t *testing.T) {
+	eachMatchKey(t, func(t *testing.T, key string, values [2]string) {
+		isList := isValid(ruleWith("reject", key, "["+values[0]+"]"))
+		_, mistakes := Parse([]byte(ruleWith("reject", key, "[]")))
+		if isList && len(mistakes.All)+len(mistakes.Warnings) == 0 {
+			t.Errorf("lists in warnOfRuleProblems lacks %s, so nobody hears that its empty list matches nothing", key)
+		}
+	})
+}
+
+func TestEachKeyThatSelectsMembersRemovesThem(t *testing.T) {
+	eachMatchKey(t, func(t *testing.T, key string, values [2]string) {
+		config := ruleWith("fetch", "group: billing, "+key, values[0])
+		if key == "group" || !isValid(config) {
+			return
+		}
+		limit := new(Policy).newFetchRule(new(parseRule(config))).limit
+		coversProxy := limit.AllMembers || limit.AnyMember
+		if !limit.Leave || (coversProxy && key != "proxy") {
+			t.Errorf("newFetchRule ignores %s, so the pause of some members counts as the pause of their group", key)
+		}
+	})
+}
