@@ -5,8 +5,9 @@ package main
 import (
 	"context"
 	"flag"
-	"fmt"
 	"os"
+
+	"github.com/rs/zerolog"
 
 	"github.com/ackproxy/ackproxy/plugins/sdk"
 	"github.com/ackproxy/ackproxy/policy"
@@ -16,9 +17,13 @@ import (
 func main() {
 	state := flag.String("state", "", "the `DIRECTORY` of the spool")
 	flag.Parse()
+
+	// The proxy reads the format of hclog.
+	zerolog.LevelFieldName = "@level"
+	zerolog.MessageFieldName = "@message"
+	log := zerolog.New(os.Stderr)
+
 	sdk.Serve(func(config []byte) (policy.Policy, error) {
-		return dlq.New(context.Background(), "dlq", config, dlq.Deps{StateDir: *state, Notify: func(text string) {
-			fmt.Fprintln(os.Stderr, text)
-		}})
+		return dlq.New(context.Background(), "dlq", config, dlq.Deps{StateDir: *state, Log: &log})
 	})
 }

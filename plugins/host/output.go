@@ -96,7 +96,7 @@ func (o *outputLogger) lastLine() string {
 }
 
 func (o *outputLogger) logLineRateLimited() {
-	level, text := parseLogLine(o.line)
+	level, text, fields := parseLogLine(o.line)
 	if o.truncated {
 		text += " …"
 	}
@@ -120,7 +120,7 @@ func (o *outputLogger) logLineRateLimited() {
 
 	o.budget--
 	o.logSuppressedCount()
-	o.log.WithLevel(level).Msg(text)
+	o.log.WithLevel(level).Fields(fields).Msg(text)
 }
 
 func (o *outputLogger) logSuppressedCount() {
@@ -135,15 +135,15 @@ var levels = map[string]zerolog.Level{
 }
 
 // parseLogLine parses a line of hclog's JSON format. Other lines are plain text.
-func parseLogLine(line []byte) (logLevel zerolog.Level, messageText string) {
+func parseLogLine(line []byte) (logLevel zerolog.Level, messageText string, fields map[string]any) {
 	var entry map[string]any
 	if json.Unmarshal(line, &entry) != nil {
-		return zerolog.InfoLevel, replaceControlChars(string(line))
+		return zerolog.InfoLevel, replaceControlChars(string(line)), nil
 	}
 
 	message, ok := entry["@message"].(string)
 	if !ok {
-		return zerolog.InfoLevel, replaceControlChars(string(line))
+		return zerolog.InfoLevel, replaceControlChars(string(line)), nil
 	}
 
 	name, _ := entry["@level"].(string)
@@ -157,7 +157,22 @@ func parseLogLine(line []byte) (logLevel zerolog.Level, messageText string) {
 			message += fmt.Sprintf(" %s=%v", key, entry[key])
 		}
 	}
-	return level, replaceControlChars(message)
+	return level, replaceControlChars(message), selectFields(entry)
+}
+
+// selectFields returns the fields that the built-in policies log too. Any other key could replace a field of the proxy,
+// or conflict with its type in a search index.
+func selectFields(entry map[string]any) map[string]any {
+	fields := map[string]any{}
+	for _, key := range []string{"topic", "source_topic", "group", "spool", "queue", "file", "setting"} {
+		if text, ok := entry[key].(string); ok {
+			fields[key] = replaceControlChars(text)
+		}
+	}
+	if count, ok := entry["dead_letters"].(float64); ok {
+		fields["dead_letters"] = int64(count)
+	}
+	return fields
 }
 
 // replaceControlChars replaces control characters, so that a plugin cannot control the terminal that shows the log.

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	lru "github.com/hashicorp/golang-lru/v2"
+	"github.com/rs/zerolog"
 )
 
 // maxBreakers limits the groups whose rate is tracked.
@@ -14,7 +15,7 @@ const maxBreakers = 1024
 // breakers has one breaker for each group.
 type breakers struct {
 	config  *Breaker // nil: no breaker ever opens
-	notify  func(string)
+	log     zerolog.Logger
 	mu      sync.Mutex
 	byGroup *lru.Cache[string, *breaker]
 }
@@ -28,8 +29,8 @@ type breaker struct {
 	nextProbeAt     time.Time
 }
 
-func newBreakers(c *Breaker, notify func(string)) *breakers {
-	b := &breakers{config: c, notify: notify}
+func newBreakers(c *Breaker, log zerolog.Logger) *breakers {
+	b := &breakers{config: c, log: log}
 	b.byGroup, _ = lru.New[string, *breaker](maxBreakers) // fails only for sizes below 1
 	return b
 }
@@ -68,7 +69,9 @@ func (b *breakers) recordRejectsLocked(group string, groupBreaker *breaker, now 
 
 func (b *breakers) notifyStateChange(group string, open bool) {
 	text := "closed"
+	level := zerolog.InfoLevel
 	if open {
+		level = zerolog.WarnLevel
 		text = fmt.Sprintf("opened, because the group rejects more than %d records per second. Its rejects ",
 			b.config.Rate)
 		if b.config.Pass {
@@ -77,7 +80,8 @@ func (b *breakers) notifyStateChange(group string, open bool) {
 			text += "become releases"
 		}
 	}
-	b.notify(fmt.Sprintf("group %q: the breaker %s", group, text))
+	b.log.WithLevel(level).Str("group", group).
+		Msgf("group %q: the breaker %s", group, text)
 }
 
 // addRejects adds n rejected records to the window, and opens or closes the breaker.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus/testutil"
+	"github.com/rs/zerolog"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -455,7 +456,7 @@ func TestBreaker(t *testing.T) {
 
 func TestBreakerClosesWithoutFurtherRejects(t *testing.T) {
 	t.Parallel()
-	b := newBreakers(&Breaker{Rate: 2, Window: time.Second, Probe: 5 * time.Second}, func(string) {})
+	b := newBreakers(&Breaker{Rate: 2, Window: time.Second, Probe: 5 * time.Second}, zerolog.Nop())
 	began := time.Now()
 	b.recordRejects("billing", began, 10)
 
@@ -471,7 +472,7 @@ func TestBreakerClosesWithoutFurtherRejects(t *testing.T) {
 
 func TestMetricsDoNotKeepABreakerOpen(t *testing.T) {
 	t.Parallel()
-	b := newBreakers(&Breaker{Rate: 1, Window: 10 * time.Second, Probe: 30 * time.Second}, func(string) {})
+	b := newBreakers(&Breaker{Rate: 1, Window: 10 * time.Second, Probe: 30 * time.Second}, zerolog.Nop())
 	began := time.Now()
 	b.recordRejects("billing", began, 100)
 	b.recordRejects("billing", began.Add(20*time.Second), 100)

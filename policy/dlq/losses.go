@@ -47,8 +47,7 @@ func (p *Policy) countLostRecords(l lostRange) {
 
 	p.metrics.lostWithoutDLQ.Add(lost)
 	if lost > 0 {
-		p.notices.Notify(
-			"the broker has archived records that have no dead letter (ackproxy report --records lost lists them)",
-			time.Minute)
+		p.notices.Send(p.log.Error().Str("group", l.group), time.Minute,
+			"the broker has archived records that have no dead letter (ackproxy report --records lost lists them)")
 	}
 }

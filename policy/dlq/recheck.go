@@ -17,8 +17,8 @@ const minRecheckInterval = 500 * time.Millisecond
 // queueLimitRecheck queues deliveries that ended below the known limit. No broker has a limit below 2.
 func (p *Policy) queueLimitRecheck(group *groups.Settings, archived archivedRange) {
 	if group.Readable && archived.firstLetter.DeliveryCount >= 2 && !p.rechecks.tryAdd(archived) {
-		p.notices.Notify("too many records are released to check them all: if a delivery limit is lowered now, some get no dead letter",
-			time.Hour)
+		p.notices.Send(p.log.Warn().Str("group", group.Name), time.Hour,
+			"too many records are released to check them all: if a delivery limit is lowered now, some get no dead letter")
 	}
 }
 

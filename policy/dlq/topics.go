@@ -75,7 +75,7 @@ func (p *Policy) createTopic(ctx context.Context, client *kgo.Client, name strin
 	}
 	made, err := p.config.newTopicSpec(name).Create(ctx, client, false)
 	if made.Fallback != "" {
-		p.deps.Notify(made.Fallback)
+		p.log.Warn().Str("topic", name).Msg(made.Fallback)
 	}
 	return err
 }
@@ -157,8 +157,9 @@ func (p *Policy) warnOfTopicRisksAsync(r *letter.Record) {
 
 		configs, err := kafkaclient.Configs(ctx, p.senders[cluster].Client(), kmsg.ConfigResourceTypeTopic, topic)
 		if errors.Is(err, kerr.TopicAuthorizationFailed) {
-			p.notices.Notify("dead-letter topic "+topic+
-				": it is not known whether it keeps dead letters (allow DescribeConfigs on it)", 24*time.Hour)
+			p.notices.Send(p.log.Warn().Str("topic", topic), 24*time.Hour,
+				"dead-letter topic "+topic+
+					": it is not known whether it keeps dead letters (allow DescribeConfigs on it)")
 		}
 
 		risks := p.config.findLossRisks(configs)
@@ -167,7 +168,8 @@ func (p *Policy) warnOfTopicRisksAsync(r *letter.Record) {
 		}
 
 		for _, r := range risks {
-			p.notices.Notify(fmt.Sprintf("dead-letter topic %s: %s (%s)", topic, r.problem, r.hint), time.Hour)
+			p.notices.Send(p.log.Warn().Str("topic", topic), time.Hour,
+				fmt.Sprintf("dead-letter topic %s: %s (%s)", topic, r.problem, r.hint))
 		}
 	})
 }

@@ -130,8 +130,8 @@ var fallbackEffects = map[itemState]string{
 // warnOfFallback logs why dead letters reach neither their topic nor the spool. The breaker logs by itself.
 func (p *Policy) warnOfFallback(state itemState, err error) {
 	if effect := fallbackEffects[state]; effect != "" && err != nil && !errors.Is(err, errBreakerOpen) {
-		p.notices.Notify(fmt.Sprintf("dead letters cannot be written (%s), so %s", notices.Cause(err), effect),
-			time.Minute)
+		p.notices.Send(p.log.Error(), time.Minute,
+			fmt.Sprintf("dead letters cannot be written (%s), so %s", notices.Cause(err), effect))
 	}
 }
 

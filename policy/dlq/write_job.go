@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"iter"
 	"slices"
 	"sync"
@@ -277,8 +276,9 @@ func (w *writeJob) buildRecord(ctx context.Context, it *deadLetterItem, src *rec
 		it.err = retriableErr
 		it.skipSpool = true
 		if w.policy.notices.Allow("fetching again", time.Minute) {
-			w.policy.deps.Notify(fmt.Sprintf("rejected records will be delivered again, for example %s/%d/%d: %v",
-				deadLetter.Topic, deadLetter.Partition, deadLetter.Offset, retriableErr))
+			w.policy.log.Warn().Str("source_topic", deadLetter.Topic).Str("group", deadLetter.Group).
+				Msgf("rejected records will be delivered again, for example %s/%d/%d: %v",
+					deadLetter.Topic, deadLetter.Partition, deadLetter.Offset, retriableErr)
 		}
 		return false
 	}

@@ -1,5 +1,7 @@
 // Package memory limits the memory for dead letters and records that are being processed. A [Room] is a budget, and a
 // [Hold] is a reservation from it.
+//
+// This package is plumbing. docs/library.md lists the packages for users.
 package memory
 
 import (

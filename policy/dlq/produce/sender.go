@@ -1,4 +1,6 @@
 // Package produce writes dead letters to the topics of a cluster. Start with [Sender].
+//
+// This package is plumbing. docs/library.md lists the packages for users.
 package produce
 
 import (

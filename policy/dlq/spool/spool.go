@@ -26,6 +26,8 @@
 // Somebody can remove or replace any of these files while the store is open. So the store keeps each segment open
 // until it is delivered, and a write succeeds only if its segment is then at the path where the next process looks for
 // it. Repair writes missing files again.
+//
+// This package is plumbing. docs/library.md lists the packages for users.
 package spool
 
 import (

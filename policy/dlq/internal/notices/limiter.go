@@ -7,6 +7,7 @@ import (
 	"time"
 
 	lru "github.com/hashicorp/golang-lru/v2"
+	"github.com/rs/zerolog"
 )
 
 // maxSubjects limits the subjects that a Limiter remembers.
@@ -14,15 +15,14 @@ const maxSubjects = 4096
 
 // Limiter limits notices about conditions that every request can meet again.
 type Limiter struct {
-	notify        func(string)
 	now           func() time.Time
 	mu            sync.Mutex
 	nextAllowedAt *lru.Cache[string, time.Time]
 }
 
-// NewLimiter returns a Limiter that passes notices to notify.
-func NewLimiter(notify func(string), now func() time.Time) *Limiter {
-	n := &Limiter{notify: notify, now: now}
+// NewLimiter returns a Limiter with a clock.
+func NewLimiter(now func() time.Time) *Limiter {
+	n := &Limiter{now: now}
 	n.nextAllowedAt, _ = lru.New[string, time.Time](maxSubjects) // fails only for sizes below 1
 	return n
 }
@@ -39,9 +39,9 @@ func (l *Limiter) Allow(subject string, interval time.Duration) bool {
 	return true
 }
 
-// Notify gives a notice, unless it was given within the interval.
-func (l *Limiter) Notify(text string, interval time.Duration) {
-	if l.Allow(text, interval) {
-		l.notify(text)
+// Send logs an event, unless its message was logged within the interval.
+func (l *Limiter) Send(event *zerolog.Event, interval time.Duration, message string) {
+	if l.Allow(message, interval) {
+		event.Msg(message)
 	}
 }

@@ -59,12 +59,14 @@ func (o *Outbox) reportLoss(loss spool.Loss) {
 	reports := mergeLabelsIntoReports(loss.Labels)
 	text := fmt.Sprintf("dead letters are lost from the spool: %d in %s: %v. Unless their Rejects have failed, the records are not redelivered",
 		loss.Entries, loss.File, loss.Cause)
+	event := o.Log.Error().Str("file", loss.File).Int("dead_letters", loss.Entries)
 	if len(reports) > 0 {
 		first := reports[0]
+		event.Str("topic", first.Topic).Str("group", first.Group)
 		text += fmt.Sprintf(". The first is for %s/%d/%d in the group %s",
 			first.SourceTopic, first.Partition, first.First, first.Group)
 	}
-	o.Notify(text)
+	event.Msg(text)
 	o.reportAsLost(reports)
 }
 
@@ -93,7 +95,8 @@ func (o *Outbox) ReportRemaining() {
 		return nil
 	})
 	if err != nil {
-		o.Notify("the dead letters that remain cannot all be named: " + err.Error())
+		o.Log.Error().Str("spool", o.Dir).
+			Msg("the dead letters that remain cannot all be named: " + err.Error())
 	}
 	if len(labels) > 0 {
 		o.reportLoss(spool.Loss{Entries: len(labels), File: o.Dir, Labels: labels, Cause: errEphemeral})

@@ -9,6 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
+	"github.com/ackproxy/ackproxy/policy/dlq/internal/notices"
 	"github.com/ackproxy/ackproxy/policy/dlq/internal/tasks"
 	"github.com/ackproxy/ackproxy/policy/dlq/spool"
 )
@@ -24,7 +25,7 @@ func openTestOutbox(t *testing.T) (*Outbox, *[]string) {
 			Now:      time.Now,
 		},
 		Tasks:        tasks.New(t.Context()),
-		Notify:       func(text string) { *said = append(*said, text) },
+		Log:          notices.NewLog(nil, func(text string) { *said = append(*said, text) }),
 		DrainedTotal: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "drained"}, []string{"result"}),
 	})
 
