@@ -82,6 +82,7 @@ func TestDocumentedWords(t *testing.T) {
 	words := append([]string{"accepted", "refused", "unknown", "not_sent"}, "answered_by", "pass", "answer", "delay",
 		"close", "failed", "omitted", "closed_by_policy", "connection_ended",
 		"released", "reply_lost", "reply_unreadable", "reply_not_seen", "proxy_killed", "queue_full", "journal_full",
+		"journal_damaged",
 		"sink_error", "ackproxy_policy_edits_total")
 
 	words = append(append(append(words, policy.FailForward.String(), policy.FailRespond.String(),

@@ -165,10 +165,20 @@ func collectRecoveredRecords(l *journal.Leftovers, outputs []*sinkOutput, now ti
 		records = append(records, record.AppendLegacyLines(nil, lines))
 	}
 
+	var damaged uint64
 	for _, left := range l.Records {
-		if left.LastSeq == 0 || left.LastSeq > written {
+		switch {
+		case left.LastSeq != 0 && left.LastSeq <= written:
+		case left.Record == nil:
+			damaged++
+		default:
 			records = append(records, record.AppendOrigin(left.Record, l.Stream))
 		}
+	}
+
+	if damaged > 0 || l.IsHeaderDamaged {
+		gap := tally.UnreadableRecords(max(damaged, 1), now)
+		records = append(records, record.AppendGap(nil, &gap, now))
 	}
 
 	if l.Unsaved.Events > 0 {

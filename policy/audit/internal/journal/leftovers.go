@@ -18,11 +18,13 @@ type Leftovers struct {
 	Records []Leftover // oldest first
 	Unsaved Unsaved
 	Intents [][]byte // from a release that kept them as lines, oldest first
+
+	IsHeaderDamaged bool // any number of records may be gone
 }
 
 // Leftover is a record whose lines were not known to be safe in every sink.
 type Leftover struct {
-	Record  []byte
+	Record  []byte // nil if it is damaged
 	LastSeq uint64 // as in Entry; 0 if it had no lines yet
 }
 
@@ -71,6 +73,7 @@ func (d *Dir) parseRecordFile(content []byte, leftovers *Leftovers) error {
 			d.Path(recordsName)))
 		settled = math.MaxUint64 // most records with a line are long over
 		leftovers.Stream = "unknown"
+		leftovers.IsHeaderDamaged = true
 	}
 
 	type place struct{ number, index uint64 }
@@ -95,10 +98,8 @@ func (d *Dir) parseRecordFile(content []byte, leftovers *Leftovers) error {
 		for i := uint64(0); data[place{number: number, index: i}] != nil; i++ {
 			entry = append(entry, data[place{number: number, index: i}]...)
 		}
-		// Without a valid mark, the process ended while it saved the entry, so it never forwarded the request.
-		if record := extractCommittedRecord(entry, number); record != nil {
-			leftovers.Records = append(leftovers.Records, Leftover{Record: record, LastSeq: lastSeqs[number]})
-		}
+		record := extractCommittedRecord(entry, number)
+		leftovers.Records = append(leftovers.Records, Leftover{Record: record, LastSeq: lastSeqs[number]})
 	}
 
 	return nil

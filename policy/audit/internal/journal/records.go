@@ -227,13 +227,20 @@ func writeEntryToMapping(memory []byte, e *Entry, from int) {
 		within := at % blockData
 		block := memory[blockFileOffset(e.blocks[index]):][:blockSize]
 		if within == 0 {
+			le.PutUint64(block, 0) // the block may have belonged to another entry
+		}
+		if within == 0 && index > 0 {
 			putBlockHeader(block, e, index)
 		}
 		at += copy(block[blockHeader+within:], e.Data[at:e.savedBytes])
 	}
 
-	if from > 0 {
-		copy(memory[blockFileOffset(e.blocks[0])+blockHeader:], e.Data[:marksSize])
+	// An entry appears only when it is complete. So a wrong checksum means damage, and never a kill during the write.
+	firstBlock := memory[blockFileOffset(e.blocks[0]):]
+	if from == 0 {
+		putBlockHeader(firstBlock, e, 0)
+	} else {
+		copy(firstBlock[blockHeader:], e.Data[:marksSize])
 	}
 }
 
@@ -243,8 +250,8 @@ func putBlockHeader(block []byte, e *Entry, index int) {
 	if index == 0 {
 		tag = e.LastSeq
 	}
-	le.PutUint64(block, e.number)
 	le.PutUint64(block[tagOffset:], tag)
+	le.PutUint64(block, e.number) // last, because it makes the block count
 }
 
 // writeAtOrAbandonFile writes to the file. After an error, the file is abandoned, and Journal.Repair creates a new one.

@@ -168,9 +168,10 @@ func (t *Tally) addGroup(group []byte) {
 
 // The values of Gap.Reason.
 const (
-	QueueFull   = "queue_full"   // the events came faster than they could be formatted
-	JournalFull = "journal_full" // they were not in the journal when the process ended
-	SinkError   = "sink_error"   // one sink did not take them, and there was no room to wait
+	QueueFull      = "queue_full"      // the events came faster than they could be formatted
+	JournalFull    = "journal_full"    // they were not in the journal when the process ended
+	JournalDamaged = "journal_damaged" // their records could not be read
+	SinkError      = "sink_error"      // one sink did not take them, and there was no room to wait
 )
 
 // Gap is a loss with its reason.
@@ -179,4 +180,12 @@ type Gap struct {
 	Reason string
 	Sink   string // for SinkError
 	Detail string // for SinkError: what was wrong with the sink
+}
+
+// UnreadableRecords returns the gap for records of the journal that were found unreadable at a time. Their types, groups
+// and times are unknown, so each counts as one acknowledgement.
+func UnreadableRecords(count uint64, foundAt time.Time) Gap {
+	gap := Gap{Reason: JournalDamaged, Tally: Tally{From: foundAt, To: foundAt, MoreGroups: true}}
+	gap.Counts[Ack] = count
+	return gap
 }

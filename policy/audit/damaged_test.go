@@ -1,0 +1,56 @@
+package audit
+
+import (
+	"bytes"
+	"io"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/ackproxy/ackproxy/policy/audit/internal/fair"
+	"github.com/ackproxy/ackproxy/policy/audit/internal/journal"
+)
+
+func wantOneDamagedRecord(t *testing.T, out *buffer, wantAcks int) {
+	t.Helper()
+	got := accountOf(t, "", out.lines())
+	if got.acks != wantAcks || len(got.gaps) != 1 || got.gaps[0].Reason != "journal_damaged" {
+		t.Errorf("got %d events and the gaps %+v, want %d and one journal_damaged gap", got.acks, got.gaps, wantAcks)
+	}
+}
+
+func TestDamagedJournalRecordIsAGap(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	a := opened(t, Config{StateDir: dir, Sinks: []Sink{{Type: Writer, W: io.Discard}}})
+	defer stop(t, a)
+	settle(t, a)
+	intend(a, accept(t, 1))
+	intend(a, accept(t, 2))
+
+	for wantAcks, damage := range map[int]func([]byte){
+		0: func(file []byte) { clear(file) },
+		1: func(file []byte) { file[len(bytes.TrimRight(file, "\x00"))-1]++ },
+	} {
+		copied := crashed(t, dir)
+		path := filepath.Join(copied, "audit", "audit", "records")
+		file, _ := os.ReadFile(path)
+		damage(file)
+		os.WriteFile(path, file, 0o600)
+
+		var out buffer
+		stop(t, opened(t, Config{StateDir: copied, Sinks: []Sink{{Type: Writer, W: &out}}, OnError: func(error) {}}))
+		wantOneDamagedRecord(t, &out, wantAcks)
+	}
+}
+
+func TestUndecodableJournalRecordIsAGap(t *testing.T) {
+	t.Parallel()
+	var out buffer
+	a := opened(t, Config{Sinks: []Sink{{Type: Writer, W: &out}}, OnError: func(error) {}})
+	entry := journal.NewEntry(fair.Owner{})
+	entry.Data = append(entry.Data, 0xff)
+	a.journal.AddInternal(entry)
+	stop(t, a)
+	wantOneDamagedRecord(t, &out, 0)
+}
