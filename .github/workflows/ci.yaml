@@ -48,5 +48,5 @@ jobs:
       - uses: actions/setup-go@v6
         with:
           go-version: "1.26"
-      - run: go run ./cmd/ackproxy demo --once
+      - run: make demo DEMO=--once
       - run: make test
