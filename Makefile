@@ -27,7 +27,7 @@ GOFLAGS += -gcflags=all=-dwarf=false -ldflags=-w
 # The compiler and the linker collect garbage less often.
 GOFLAGS += '-toolexec=env GOGC=300'
 
-EVERYDAY := build install image test test-race test-all compat lint lint-scripts docs golden bench
+EVERYDAY := demo build install image test test-race test-all compat lint lint-scripts docs golden bench
 
 # list prints the targets in $(1), or all targets.
 list = awk -F ':.*\#\# ' -v only='$(1)' '/^\#\#@ / {heading = substr($$0, 5) "\n"} \
@@ -42,7 +42,13 @@ help-all:
 	@$(call list)
 
 ##@ Build
-.PHONY: build install dist image
+.PHONY: demo build install dist image
+
+# With exec, make waits until the demo has cleaned up after Ctrl-C.
+demo: ## build and run the demo; DEMO has its flags
+	@echo 'Building ackproxy. The first build takes a few minutes.'
+	@$(MAKE) -s build
+	@exec bin/ackproxy demo $(DEMO)
 
 build: ## build bin/ackproxy
 	go build -ldflags '$(LDFLAGS)' -o bin/ackproxy ./cmd/ackproxy
