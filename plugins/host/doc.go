@@ -23,4 +23,6 @@
 //
 // Plugins need Unix. On Linux, they end with the host even if the host is killed. On other systems, a plugin must watch
 // its standard input, which the SDK does.
+//
+// This package is plumbing. docs/library.md lists the packages for users.
 package host

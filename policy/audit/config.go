@@ -22,7 +22,8 @@ type Config struct {
 	// QueueBytes limits the events that wait in memory for their lines; 64 MiB if 0. Lines that wait in memory for a
 	// file or a writer may take a quarter of that each, and at least 1 MiB.
 	QueueBytes int64
-	TopicName  func(codec.UUID) (name string, ok bool)
+	// TopicName is usually the method of proxy.Server. Without it, events have "topic":null.
+	TopicName func(codec.UUID) (name string, ok bool)
 	// ExpectsTopicName says whether TopicName may soon know a name that it does not know now. Events about that topic
 	// then wait for it, at most 5 seconds. If it is nil, no event waits.
 	ExpectsTopicName func(codec.UUID) bool

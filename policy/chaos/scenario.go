@@ -50,7 +50,7 @@ type Expect struct {
 // maxRules limits the rules of a scenario, because each rule has its own metric series.
 const maxRules = 64
 
-// Parse reads a scenario. The scenario is valid only if there are no validation errors.
+// Parse reads a scenario. The second result is not nil on success: the scenario is valid if its Err method returns nil.
 func Parse(in []byte) (*Scenario, *settings.Mistakes) {
 	s, errs := settings.Read[Scenario](in)
 	switch {

@@ -1,5 +1,7 @@
 // Package golden has a few share requests, byte by byte, as Kafka clients send them, for both ShareFetch and
 // ShareAcknowledge. Use [Requests] to try out a policy.
+//
+// This package is plumbing. docs/library.md lists the packages for users.
 package golden
 
 import (

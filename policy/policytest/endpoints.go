@@ -1,6 +1,8 @@
 // Package policytest has the tests for the built-in policies. They run in two places: in the policy's own package, and
 // in the package of its plugin. So both ways to run a policy behave the same. Start with [Audit], [DeadLetters] or
 // [Endpoints].
+//
+// This package is plumbing. docs/library.md lists the packages for users.
 package policytest
 
 import (
