@@ -17,6 +17,7 @@ import (
 type bypassScene struct {
 	second      Consumer
 	listedSince int64
+	absentAt    int64
 	partition   int32
 	options     ledger.Options
 	facts       ledger.ExternalFacts
@@ -29,12 +30,19 @@ func TestOnlyABypassingMemberEndsTheExcuseForHoles(t *testing.T) {
 		change     func(*bypassScene)
 		wantUnseen bool
 	}{
-		"it bypasses":     {func(*bypassScene) {}, true},
-		"it is new":       {func(s *bypassScene) { s.listedSince = now - 20 }, false},
-		"it is idle":      {func(s *bypassScene) { s.second.Requests(200, 260, 100, `"api":"ShareFetch"`) }, false},
-		"it is paused":    {func(s *bypassScene) { s.second.Limited(100, now, event.ReasonRule, PauseByRule) }, false},
-		"other partition": {func(s *bypassScene) { s.partition = 1 }, false},
-		"an earlier time": {func(s *bypassScene) { s.options.Until = Time(now - 1) }, false},
+		"it bypasses":               {func(*bypassScene) {}, true},
+		"it is new":                 {func(s *bypassScene) { s.listedSince = now - 20 }, false},
+		"it is idle":                {func(s *bypassScene) { s.second.Requests(200, 260, 100, `"api":"ShareFetch"`) }, false},
+		"it is paused":              {func(s *bypassScene) { s.second.Limited(100, now, event.ReasonRule, PauseByRule) }, false},
+		"it joined before the hole": {func(s *bypassScene) { s.absentAt = 40 }, true},
+		"it joined after the hole":  {func(s *bypassScene) { s.absentAt = 90 }, false},
+		"it last fetched before the window": {func(s *bypassScene) {
+			s.second.Requests(1, 2, 100, `"api":"ShareFetch"`)
+			s.options.Window = 270 * time.Second
+		}, false},
+		"it bypasses a window": {func(s *bypassScene) { s.options.Window = 270 * time.Second }, true},
+		"other partition":      {func(s *bypassScene) { s.partition = 1 }, false},
+		"an earlier time":      {func(s *bypassScene) { s.options.Until = Time(now - 1) }, false},
 		"a proxy is silent": {func(s *bypassScene) {
 			s.facts.Silent = map[string]time.Time{"pod-b/0a1b2c3d": Time(100)}
 		}, false},
@@ -71,9 +79,15 @@ func TestOnlyABypassingMemberEndsTheExcuseForHoles(t *testing.T) {
 				return snapshot
 			}
 			a := New(s.options)
-			addAll(a, []byte(l.String()))
+			if s.absentAt > 0 {
+				before := snapshotAt(s.absentAt)
+				before.Groups["billing"].Members[1].Assigned = nil
+				a.RecordAssignedMembers(before)
+			}
 			a.RecordAssignedMembers(snapshotAt(s.listedSince))
+			addAll(a, []byte(l.String()))
 			s.facts.Brokers = snapshotAt(now)
+			s.facts.Now = Time(now)
 			r := a.Snapshot(s.facts)
 
 			isExcused := strings.Contains(fmt.Sprint(r), "are in no log")

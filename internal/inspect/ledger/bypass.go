@@ -30,7 +30,14 @@ const (
 type memberSightings struct {
 	requestedAt  map[uint64]micros.Time // the latest event about requests that a broker has confirmed
 	overflowedAt micros.Time            // when requestedAt was last cleared for lack of room
-	listedSince  map[uint64]micros.Time // the first snapshot with an assignment, for the current members
+	listings     map[uint64]listing     // for the current members with an assignment
+	describedAt  map[string]micros.Time // for the groups of the latest snapshot
+}
+
+// listing has the times of the snapshots between which a member got its assignment.
+type listing struct {
+	absentAt micros.Time // 0 if there was no snapshot without the member
+	since    micros.Time
 }
 
 func memberHash(group, memberID string) uint64 { return sessionHash(group, memberID, 0) }
@@ -47,21 +54,36 @@ func (s *memberSightings) recordRequests(group, memberID string, at micros.Time)
 	s.requestedAt[key] = max(s.requestedAt[key], at)
 }
 
+// evictSightingsBefore keeps the listed members, because a proxied member that has stopped fetching is no bypass.
+func (l *Ledger) evictSightingsBefore(from micros.Time) {
+	isListed := func(key uint64) bool { return l.sightings.listings[key].since > 0 }
+	maps.DeleteFunc(l.sightings.requestedAt, func(key uint64, at micros.Time) bool { return at < from && !isListed(key) })
+	for _, m := range l.members {
+		if isListed(memberHash(m.Group, m.ID)) {
+			l.sightings.recordRequests(m.Group, m.ID, from)
+		}
+	}
+}
+
 // RecordAssignedMembers takes the snapshots of the brokers in their order, because no broker says when a member has
 // joined. View calls it for its own snapshot.
 func (l *Ledger) RecordAssignedMembers(snapshot *sharelag.Snapshot) {
 	if snapshot == nil {
 		return
 	}
-	listedSince := map[uint64]micros.Time{}
+	listings := map[uint64]listing{}
+	describedAt := map[string]micros.Time{}
 	for name, g := range snapshot.Groups {
+		describedAt[name] = micros.FromTime(snapshot.At)
+		ofNewMember := listing{absentAt: l.sightings.describedAt[name], since: describedAt[name]}
 		for _, m := range g.Members {
 			if key := memberHash(name, m.ID); len(m.Assigned) > 0 {
-				listedSince[key] = cmp.Or(l.sightings.listedSince[key], micros.FromTime(snapshot.At))
+				listings[key] = cmp.Or(l.sightings.listings[key], ofNewMember)
 			}
 		}
 	}
-	l.sightings.listedSince = listedSince
+	l.sightings.listings = listings
+	l.sightings.describedAt = describedAt
 }
 
 // membersInNoLog returns the assigned members of a topic that either bypass the proxies or have just joined.
@@ -82,7 +104,9 @@ func (v *View) membersInNoLog(t *Topic) []sharelag.Member {
 	return slices.DeleteFunc(slices.Clone(g.Members), func(m sharelag.Member) bool {
 		isLogged := hasDeliveries[m.ID] || v.sightings.requestedAt[memberHash(t.Group.Name, m.ID)] > 0
 		mayWorkOnUnreadTopic := v.Options.Topic != "" && len(m.Assigned) > 1
-		mayBeLimited := func(l *limitlog.Limit) bool { return l.MembersOmitted || l.NamesMember(m.ID) }
+		mayBeLimited := func(l *limitlog.Limit) bool {
+			return l.NamesMember(m.ID) || (l.MembersOmitted && l.To >= v.End.Add(-maxIdleEventGap))
+		}
 		if isLogged || mayWorkOnUnreadTopic {
 			return true
 		}
@@ -118,27 +142,36 @@ func (v *View) wouldLogEachMember(group string) bool {
 	return true
 }
 
-// bypassedPartitions returns the partitions of the members that have stayed out of the logs for too long to be new.
-func (v *View) bypassedPartitions(t *Topic) (partitions []int32) {
+// bypassedPartitions returns the partitions of the members that have stayed out of the logs for too long to be new,
+// each with the earliest time at which the bypass can have begun.
+func (v *View) bypassedPartitions(t *Topic) map[int32]micros.Time {
 	members := v.membersInNoLog(t)
 	if len(members) == 0 {
 		return nil
 	}
 
 	observedUntil := micros.FromTime(v.Brokers.At)
-	if !v.haveAllMembersLeft(t) { // files without members need not grow
+	isRunning := func(s *Stream) bool { return !v.hasEnded(s) }
+	hasRunningProxy := slices.ContainsFunc(slices.Collect(maps.Values(v.Streams)), isRunning)
+	if hasRunningProxy && !v.haveAllMembersLeft(t) { // otherwise the log need not grow
 		observedUntil = min(observedUntil, v.End)
 	}
 
+	partitions := map[int32]micros.Time{}
 	for _, m := range members {
-		listedSince := v.sightings.listedSince[memberHash(t.Group.Name, m.ID)]
+		listed := v.sightings.listings[memberHash(t.Group.Name, m.ID)]
 		delay := NewMemberDelay
-		mayHaveHeldBack := func(l *limitlog.Limit) bool { return l.Withholds() && l.To >= listedSince }
+		mayHaveHeldBack := func(l *limitlog.Limit) bool { return l.Withholds() && l.To >= listed.since }
 		if slices.ContainsFunc(v.LimitsByGroup[t.Group.Name], mayHaveHeldBack) {
 			delay = limitlog.MaxRepeatInterval // only the next event about the limit names a new member
 		}
-		if observedUntil.Sub(listedSince) >= micros.FromDuration(delay) {
-			partitions = append(partitions, m.Assigned[t.Name]...)
+		if observedUntil.Sub(listed.since) < micros.FromDuration(delay) {
+			continue
+		}
+		for _, partition := range m.Assigned[t.Name] {
+			if begin, ok := partitions[partition]; !ok || listed.absentAt < begin {
+				partitions[partition] = listed.absentAt
+			}
 		}
 	}
 	return partitions
@@ -160,10 +193,10 @@ func (v *View) mayHaveBypass() bool {
 // listed member has had a delivery or a fetch.
 func (l *Ledger) MayHaveBypass(facts ExternalFacts) bool {
 	l.RecordAssignedMembers(facts.Brokers)
-	unlogged := maps.Clone(l.sightings.listedSince)
+	unlogged := maps.Clone(l.sightings.listings)
 	for _, m := range l.members {
 		delete(unlogged, memberHash(m.Group, m.ID))
 	}
-	maps.DeleteFunc(unlogged, func(key uint64, _ micros.Time) bool { return l.sightings.requestedAt[key] > 0 })
+	maps.DeleteFunc(unlogged, func(key uint64, _ listing) bool { return l.sightings.requestedAt[key] > 0 })
 	return len(unlogged) > 0 && l.View(facts).mayHaveBypass()
 }

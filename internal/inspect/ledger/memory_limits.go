@@ -356,7 +356,7 @@ func (l *Ledger) evictBefore(from micros.Time) {
 		return l.Streams[id] == nil || l.Streams[id].Stopped || l.Streams[id].Killed
 	})
 	l.unmatchedAcks.evictBefore(from)
-	maps.DeleteFunc(l.sightings.requestedAt, func(_ uint64, at micros.Time) bool { return at < from })
+	l.evictSightingsBefore(from)
 	maps.DeleteFunc(l.unanswered, func(_ string, all coverage.Unanswered) bool {
 		return micros.FromTime(all[len(all)-1].To) < from
 	})
