@@ -131,9 +131,9 @@ func (d hostDial) watchForMove(conn net.Conn, previous lookupResult) {
 	}
 
 	context.AfterFunc(d.lookup.finished, func() {
-		hasResponded := d.lookup.err == nil || isNoSuchName(d.lookup.err)
+		// "No such name" proves no move: Go also says that if only the query with the right search domain timed out.
 		switch {
-		case !hasResponded || containsIP(d.lookup.ips, remote.IP):
+		case d.lookup.err != nil || containsIP(d.lookup.ips, remote.IP):
 		case d.OnMoved != nil:
 			d.OnMoved()
 		default:
