@@ -1,6 +1,7 @@
 package helm
 
 import (
+	"os"
 	"strings"
 	"testing"
 
@@ -12,7 +13,16 @@ const platformValues = "--set=audit.topic=audit,deadLetters.enabled=true,monitor
 
 func TestTeamReleaseHasOnlyItsOperator(t *testing.T) {
 	testenv.Needs(t, "Helm")
-	out, diag, err := injected(t, "--values", "golden/inject/values/all.yaml", "--values", "../deploy/kubernetes/team-values.yaml")
+	shared := t.TempDir() + "/shared.yaml"
+	const sharedUser = "operator: {cluster: {bootstrap: [kafka:9092], sasl: {mechanism: PLAIN, username: shared-user}}}"
+	if err := os.WriteFile(shared, []byte(sharedUser), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	out, diag, err := injected(t, "--values", "golden/inject/values/all.yaml", "--values", shared,
+		"--values", "../deploy/kubernetes/team-values.yaml")
+	if strings.Contains(out, "shared-user") {
+		t.Errorf("got the shared operator's user, want only the team's:\n%s", out)
+	}
 	if err != nil || strings.Count(out, "\nkind: ") != 1 || !strings.Contains(out, `secretName: "ackproxy-operator"`) {
 		t.Errorf("got %v, %s and\n%s\nwant one PodTemplate with the team's Secret", err, diag, out)
 	}

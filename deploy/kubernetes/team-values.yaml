@@ -7,4 +7,5 @@ preflight: {enabled: false}
 operator:
   enabled: true
   kafkaClient: {secret: ackproxy-operator} # in the team's namespace, with the team's own Kafka user
+  cluster: null # the team must not inherit the shared operator's credentials
   serviceAccountName: ""
