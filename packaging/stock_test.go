@@ -57,7 +57,7 @@ func tryStockPlugins(t *testing.T, program string) {
 	_, settings, _ := strings.Cut(section, "```yaml\n")
 	settings, _, _ = strings.Cut(settings, "```")
 	settings = strings.Replace(settings, "localhost:9092", c.Bootstrap(), 1)
-	// On a busy machine, the plugin can miss the default of 50 ms, and the client would get the usual addresses.
+	// On a busy machine, the plugin can miss the default of 2 s, and the client would get the usual addresses.
 	settings = strings.Replace(settings, "plugin: {stock: endpoints}", "plugin: {stock: endpoints}\n    timeout: 5s", 1)
 	dir := t.TempDir()
 	file := filepath.Join(dir, "ackproxy.yaml")

@@ -115,6 +115,9 @@ type Request struct {
 	// Held lists the known deliveries for the partitions in Topics, as of the arrival of the request. Each partition
 	// appears at most once. Partitions without known deliveries are missing.
 	Held []Held
+	// DeliveryLimit is the group's limit, as far as the proxy knows it without waiting for a broker. It is set only in a
+	// plugin. A policy in the proxy's own process uses DeliveryLimits.
+	DeliveryLimit DeliveryLimit
 
 	// Partitions is what policies decide about: the acknowledgements as earlier policies have left them. It is set only
 	// while policies are called.

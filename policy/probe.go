@@ -24,7 +24,7 @@ func (c *Chain) Pauses() bool {
 
 // Probe returns a function that calls the named policy with a copy of a request, and discards the verdict. So it shows
 // whether the policy has recovered from a failure, and costs no record a delivery. Probe returns nil unless the policy
-// is Repeatable.
+// is Repeatable, and its Filter wants the request as the client sent it.
 func (c *Chain) Probe(name string, r *Request, topicName func(codec.UUID) (string, bool)) func(context.Context) error {
 	i := slices.IndexFunc(c.entries, func(entry *chainEntry) bool { return entry.name == name && entry.repeatable })
 	if i < 0 {
@@ -35,9 +35,10 @@ func (c *Chain) Probe(name string, r *Request, topicName func(codec.UUID) (strin
 	requestCopy := cloneRequest(r)
 	requestCopy.Records = r.Records
 
-	for _, h := range r.Held {
-		h.Acquired = slices.Clone(h.Acquired)
-		requestCopy.Held = append(requestCopy.Held, h)
+	// The policy may have got the request only because of an earlier policy's change, which a probe lacks. A probe that
+	// skips the policy would pass for a recovery.
+	if !c.entries[i].wantsUnchangedRequest(requestCopy, topicName) {
+		return nil
 	}
 
 	return func(ctx context.Context) error {
@@ -48,4 +49,10 @@ func (c *Chain) Probe(name string, r *Request, topicName func(codec.UUID) (strin
 		}
 		return ctx.Err()
 	}
+}
+
+func (entry *chainEntry) wantsUnchangedRequest(r *Request, topicName func(codec.UUID) (string, bool)) bool {
+	builder := newDecisionBuilder(r, &Decision{}, topicName)
+	defer builder.restoreRequest()
+	return builder.policyWantsRequest(entry)
 }

@@ -2,6 +2,7 @@ package policy
 
 import (
 	"bytes"
+	"slices"
 	"sync"
 
 	"github.com/ackproxy/ackproxy/codec"
@@ -118,12 +119,16 @@ func (v *partitionsView) returnToPool() {
 
 // cloneRequest copies a request, including everything that points into its frame. A policy may still read the copy
 // after its call was abandoned and the frame was reused. Conn and Problem are shared, because they never change.
-// Partitions, Records and Held are not copied.
+// Partitions and Records are not copied.
 func cloneRequest(r *Request) *Request {
 	c := *r
 	c.Partitions = nil
 	c.Records = nil
-	c.Held = nil
+	c.Held = slices.Clone(r.Held)
+	for i := range c.Held {
+		c.Held[i].Acquired = slices.Clone(c.Held[i].Acquired)
+	}
+
 	c.Frame, c.ClientID = bytes.Clone(r.Frame), bytes.Clone(r.ClientID)
 	c.GroupID, c.MemberID, c.TransactionalID = bytes.Clone(r.GroupID), bytes.Clone(r.MemberID),
 		bytes.Clone(r.TransactionalID)

@@ -4,6 +4,7 @@ package main
 
 import (
 	"testing"
+	"time"
 
 	"github.com/ackproxy/ackproxy/plugins/internal/plugintest"
 	"github.com/ackproxy/ackproxy/policy"
@@ -20,4 +21,14 @@ func TestPolicy(t *testing.T) {
 		}
 		return p, err
 	})
+}
+
+func TestSlowResponseIsAwaited(t *testing.T) {
+	p, err := plugintest.Start(t, plugintest.Build(t, "plugins/endpoints"), `{"rules": [{"advertise": "edge"}]}`)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := p.Declared().Budget; got != 2*time.Second {
+		t.Errorf("got the budget %v, want 2s", got)
+	}
 }

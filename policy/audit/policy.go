@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/ackproxy/ackproxy/internal/settings"
 	"github.com/ackproxy/ackproxy/policy"
 )
 
@@ -18,13 +19,20 @@ var _ policy.Observer = Further{}
 // OpenFiles opens an additional audit log. config is its configuration for ReadConfig. The sinks from there replace
 // those in cfg. They must be files, or Kafka topics with a cluster: standard output already belongs to the caller.
 func OpenFiles(config []byte, cfg Config) (Further, error) {
-	sinks, err := ReadConfig(config)
-	if err != nil {
+	parsed, mistakes := settings.Read[LogConfig](config)
+	if err := mistakes.Err(); err != nil {
 		return Further{}, err
 	}
 
 	var errs []error
-	for i, s := range sinks {
+	if parsed.Deliveries && cfg.AcksOnly {
+		errs = append(errs, &policy.ConfigError{
+			Key:     "deliveries",
+			Problem: "this plugin logs only acknowledgements",
+			Hint:    "write plugin: {stock: audit}, or remove the key",
+		})
+	}
+	for i, s := range parsed.Sinks {
 		if s.Type == Stdout {
 			errs = append(errs, &policy.ConfigError{
 				Key:     fmt.Sprintf("sinks[%d].type", i),
@@ -38,7 +46,7 @@ func OpenFiles(config []byte, cfg Config) (Further, error) {
 		return Further{}, errors.Join(errs...)
 	}
 
-	cfg.Sinks = sinks
+	cfg.Sinks = parsed.Sinks
 	a, err := New(cfg)
 	return Further{a}, err
 }

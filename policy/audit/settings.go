@@ -128,7 +128,8 @@ func CheckSinks(sinks []Sink) error {
 
 // LogConfig is the configuration of an additional audit log, which runs as a policy.
 type LogConfig struct {
-	Sinks []Sink `yaml:"sinks" expand:"path" help:"where this additional audit log goes"`
+	Sinks      []Sink `yaml:"sinks" expand:"path" help:"where this additional audit log goes"`
+	Deliveries bool   `yaml:"deliveries" help:"the stock plugin also logs deliveries and their ends, as the built-in policy always does"`
 }
 
 // Validate implements settings.Validator.

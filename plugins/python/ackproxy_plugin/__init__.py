@@ -16,7 +16,7 @@ pb has the messages of policy.proto. The other names are those of the Go SDK.
 
 from . import policy_pb2 as pb
 from ._acks import ACCEPT, GAP, REJECT, RELEASE, RENEW, Ack, acks, applied
-from ._policy import Config, Observer, Policy, Traits, UnavailableError
+from ._policy import Config, DeliveryObserver, LapseObserver, Observer, Policy, Traits, UnavailableError
 from ._records import record
 from ._server import serve
 
@@ -28,6 +28,8 @@ __all__ = [
     "RENEW",
     "Ack",
     "Config",
+    "DeliveryObserver",
+    "LapseObserver",
     "Observer",
     "Policy",
     "Traits",

@@ -9,6 +9,7 @@ from threading import Lock, Thread
 from typing import TypeVar
 
 from ._log import warn
+from ._policy import traits_of
 
 _Argument = TypeVar("_Argument")
 _Result = TypeVar("_Result")
@@ -26,7 +27,12 @@ def call(name: str, hook: Callable[[_Argument], _Result | Awaitable[_Result]], a
 
 def refuse_generators(policy: object) -> None:
     """Raises a TypeError for a hook whose body would never run, before its first call."""
-    for name in ("decide", "observe", "dropped"):
+    names = ["decide", "observe", "dropped"]
+    if traits_of(policy).deliveries:
+        names.append("delivered")
+    if traits_of(policy).lapses:
+        names.append("lapsed")
+    for name in names:
         hook = getattr(policy, name, None)
         if inspect.isgeneratorfunction(hook) or inspect.isasyncgenfunction(hook):
             raise _generator_error(name)

@@ -1,6 +1,6 @@
 """What a plugin implements."""
 
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Collection
 from dataclasses import dataclass
 from typing import Any, Protocol, TypeAlias, runtime_checkable
 
@@ -32,7 +32,22 @@ class Observer(Protocol):
         """
 
 
-Factory: TypeAlias = Callable[[Config], Policy | Observer | Awaitable[Policy | Observer]]
+class DeliveryObserver(Protocol):
+    """Sees deliveries, if it has Traits(deliveries=True)."""
+
+    def delivered(self, delivery: pb.Delivery, /) -> Awaitable[None] | None:
+        """Is called like observe, and in order with it."""
+
+
+class LapseObserver(Protocol):
+    """Sees deliveries that end without an acknowledgement, if it has Traits(lapses=True)."""
+
+    def lapsed(self, lapse: pb.Lapse, /) -> Awaitable[None] | None:
+        """Is called like observe, and in order with it."""
+
+
+Plugin: TypeAlias = Policy | Observer | DeliveryObserver | LapseObserver
+Factory: TypeAlias = Callable[[Config], Plugin | Awaitable[Plugin]]
 
 
 @dataclass(frozen=True)
@@ -42,11 +57,45 @@ class Traits:
     records: bool = False
     """It calls record, so ackproxy has to keep delivered records in memory."""
 
+    ack_types: Collection[pb.AcknowledgeType] = ()
+    """decide gets only the requests that have one of these types, with all their acknowledgements. Empty means all."""
+
+    deliveries: bool = False
+    """Its method delivered gets each delivery."""
+
+    lapses: bool = False
+    """Its method lapsed gets each delivery that ends without an acknowledgement."""
+
 
 class UnavailableError(Exception):
     """The plugin cannot start now, although its configuration may be right. ackproxy keeps trying."""
 
 
-def reads_records(policy: object) -> bool:
+def traits_of(policy: object) -> Traits:
     traits = getattr(policy, "traits", None)
-    return isinstance(traits, Traits) and traits.records
+    return traits if isinstance(traits, Traits) else Traits()
+
+
+def check_traits(policy: object) -> None:
+    """Raises a TypeError for traits that cannot work."""
+    traits = traits_of(policy)
+    known = pb.AcknowledgeType.values()
+    if not isinstance(traits.ack_types, Collection) or any(one not in known for one in traits.ack_types):
+        raise TypeError(f"Traits has ack_types={traits.ack_types!r}: write a list such as [REJECT]")
+    if traits.deliveries and not hasattr(policy, "delivered"):
+        raise TypeError("Traits(deliveries=True) needs a method delivered(delivery)")
+    if traits.lapses and not hasattr(policy, "lapsed"):
+        raise TypeError("Traits(lapses=True) needs a method lapsed(lapse)")
+
+
+def wants(policy: object, request: pb.Request) -> bool:
+    """Reports whether a request has a type that the policy decides. An older ackproxy sends every request."""
+    types = traits_of(policy).ack_types
+    return not types or any(acked.type in types for partition in request.partitions for acked in partition.ranges)
+
+
+def assume_missing_limit(message: pb.Request | pb.Delivery) -> None:
+    """Fills in Kafka's default, because an older ackproxy sends no limit. With 0, each attempt would be the last."""
+    if not message.delivery_limit.count:
+        message.delivery_limit.count = 5
+        message.delivery_limit.source = pb.LIMIT_SOURCE_ASSUMED

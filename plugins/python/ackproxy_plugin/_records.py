@@ -8,7 +8,7 @@ from typing import TypeAlias
 from . import policy_pb2 as pb
 from ._acks import Ack, acks
 from ._hooks import call
-from ._policy import Policy, reads_records
+from ._policy import Policy, assume_missing_limit, traits_of, wants
 
 Fetch: TypeAlias = Callable[[list[Ack]], list[pb.Record]]
 """Returns those of the records that ackproxy has."""
@@ -63,7 +63,10 @@ def record(ack: Ack) -> pb.Record | None:
 
 
 def decide_with_records(policy: Policy, request: pb.Request, fetch: Fetch) -> pb.Verdict:
-    token = _reader.set(_Reader(request, fetch) if reads_records(policy) else None)
+    if not wants(policy, request):
+        return pb.Verdict()
+    assume_missing_limit(request)
+    token = _reader.set(_Reader(request, fetch) if traits_of(policy).records else None)
     try:
         verdict = call("decide", policy.decide, request)
     finally:

@@ -12,14 +12,14 @@ import grpc
 from . import policy_pb2 as pb
 from ._decisions import Decisions
 from ._hooks import call, refuse_generators
-from ._log import warn
-from ._policy import Config, Factory, Observer, Policy, reads_records
+from ._log import log_warning, warn
+from ._policy import Config, Factory, Observer, Plugin, Policy, assume_missing_limit, check_traits, traits_of
 
 
 class PolicyService:
     """Implements ackproxy.policy.v1.PolicyService for one policy."""
 
-    _policy: Policy | Observer  # ackproxy calls Configure first
+    _policy: Plugin  # ackproxy calls Configure first
 
     def __init__(self, factory: Factory, name: str, budget: timedelta | None) -> None:
         self._factory = factory
@@ -46,8 +46,9 @@ class PolicyService:
             },
         )
 
-    def _make_policy(self, config: Config) -> Policy | Observer:
-        policy = cast(Policy | Observer, call("the factory", self._factory, config))
+    def _make_policy(self, config: Config) -> Plugin:
+        policy = cast(Plugin, call("the factory", self._factory, config))
+        check_traits(policy)
         refuse_generators(policy)
         return policy
 
@@ -63,15 +64,20 @@ class PolicyService:
         except BaseException as error:
             context.abort(grpc.StatusCode.UNAVAILABLE, repr(error))
         self._description.decides = hasattr(self._policy, "decide")  # isinstance would miss __getattr__
-        self._description.observes = isinstance(self._policy, Observer)
-        self._description.needs_records = reads_records(self._policy)
+        traits = traits_of(self._policy)
+        self._description.decides_types.extend(traits.ack_types)
+        self._description.observes = isinstance(self._policy, Observer) or traits.deliveries or traits.lapses
+        self._description.observes_deliveries = traits.deliveries
+        self._description.observes_lapses = traits.lapses
+        self._description.needs_records = traits.records
+        if (traits.deliveries or traits.lapses) and not request.offers_deliveries:
+            log_warning("this ackproxy sends no deliveries or lapses to plugins: upgrade it")
         return self._description
 
     def _decide(self, messages: Iterator[pb.DecideRequest], _: grpc.ServicerContext) -> Iterator[pb.DecideResponse]:
         return Decisions(cast(Policy, self._policy), self._worker).serve(messages)
 
     def _observe(self, batches: Iterator[pb.ObserveRequest], _: grpc.ServicerContext) -> Iterator[pb.ObserveResponse]:
-        assert isinstance(self._policy, Observer)
         dropped = getattr(self._policy, "dropped", None)
         taken = 0
         confirmed = time.monotonic()
@@ -80,16 +86,30 @@ class PolicyService:
                 call("dropped", dropped, batch.dropped)
             for outcome in batch.outcomes:
                 failed = 0
+                name, argument = _unpack(outcome)
                 try:
-                    call("observe", self._policy.observe, outcome)
+                    if hook := getattr(self._policy, name, None):  # a plugin for deliveries or lapses needs no observe
+                        call(name, hook, argument)
                 except SystemExit as error:
-                    warn("observe", error)
+                    warn(name, error)
                     return  # ackproxy then starts another process
                 except BaseException as error:  # the end of the process would also cost decisions, and other outcomes
-                    warn("observe", error)
+                    warn(name, error)
                     failed = 1
                 taken += 1
                 if failed or time.monotonic() - confirmed > 1:
                     confirmed = time.monotonic()
                     yield pb.ObserveResponse(taken=taken, failed=failed)
             yield pb.ObserveResponse(taken=taken)
+
+
+def _unpack(outcome: pb.Outcome) -> tuple[str, pb.Outcome | pb.Delivery | pb.Lapse]:
+    """Returns the name of the hook for an outcome, and its argument."""
+    if outcome.kind == pb.OUTCOME_KIND_DELIVERY:
+        assume_missing_limit(outcome.delivery)
+        return "delivered", outcome.delivery
+    if outcome.kind == pb.OUTCOME_KIND_LAPSE:
+        assume_missing_limit(outcome.lapse.delivery)
+        return "lapsed", outcome.lapse
+    assume_missing_limit(outcome.request)
+    return "observe", outcome

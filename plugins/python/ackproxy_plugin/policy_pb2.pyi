@@ -49,6 +49,24 @@ class Close(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     CLOSE_REPLIED: _ClassVar[Close]
     CLOSE_TRUNCATED: _ClassVar[Close]
 
+class LimitSource(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+    __slots__ = ()
+    LIMIT_SOURCE_UNSPECIFIED: _ClassVar[LimitSource]
+    LIMIT_SOURCE_BROKER: _ClassVar[LimitSource]
+    LIMIT_SOURCE_CONFIGURED: _ClassVar[LimitSource]
+    LIMIT_SOURCE_ASSUMED: _ClassVar[LimitSource]
+
+class LapseReason(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+    __slots__ = ()
+    LAPSE_REASON_UNSPECIFIED: _ClassVar[LapseReason]
+    LAPSE_REASON_LOCK_EXPIRED: _ClassVar[LapseReason]
+    LAPSE_REASON_SESSION_CLOSED: _ClassVar[LapseReason]
+    LAPSE_REASON_CONNECTION_CLOSED: _ClassVar[LapseReason]
+    LAPSE_REASON_PROXY_STOPPED: _ClassVar[LapseReason]
+    LAPSE_REASON_REDELIVERED: _ClassVar[LapseReason]
+    LAPSE_REASON_BROKER_CLOSED: _ClassVar[LapseReason]
+    LAPSE_REASON_LEADER_CHANGED: _ClassVar[LapseReason]
+
 class OutcomeKind(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = ()
     OUTCOME_KIND_UNSPECIFIED: _ClassVar[OutcomeKind]
@@ -56,6 +74,8 @@ class OutcomeKind(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     OUTCOME_KIND_UNDECODABLE: _ClassVar[OutcomeKind]
     OUTCOME_KIND_ADMIN_REQUEST: _ClassVar[OutcomeKind]
     OUTCOME_KIND_COVERAGE_GAP: _ClassVar[OutcomeKind]
+    OUTCOME_KIND_DELIVERY: _ClassVar[OutcomeKind]
+    OUTCOME_KIND_LAPSE: _ClassVar[OutcomeKind]
 
 class ReplyState(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = ()
@@ -92,11 +112,25 @@ CLOSE_BEFORE: Close
 CLOSE_AFTER: Close
 CLOSE_REPLIED: Close
 CLOSE_TRUNCATED: Close
+LIMIT_SOURCE_UNSPECIFIED: LimitSource
+LIMIT_SOURCE_BROKER: LimitSource
+LIMIT_SOURCE_CONFIGURED: LimitSource
+LIMIT_SOURCE_ASSUMED: LimitSource
+LAPSE_REASON_UNSPECIFIED: LapseReason
+LAPSE_REASON_LOCK_EXPIRED: LapseReason
+LAPSE_REASON_SESSION_CLOSED: LapseReason
+LAPSE_REASON_CONNECTION_CLOSED: LapseReason
+LAPSE_REASON_PROXY_STOPPED: LapseReason
+LAPSE_REASON_REDELIVERED: LapseReason
+LAPSE_REASON_BROKER_CLOSED: LapseReason
+LAPSE_REASON_LEADER_CHANGED: LapseReason
 OUTCOME_KIND_UNSPECIFIED: OutcomeKind
 OUTCOME_KIND_ACKNOWLEDGEMENT: OutcomeKind
 OUTCOME_KIND_UNDECODABLE: OutcomeKind
 OUTCOME_KIND_ADMIN_REQUEST: OutcomeKind
 OUTCOME_KIND_COVERAGE_GAP: OutcomeKind
+OUTCOME_KIND_DELIVERY: OutcomeKind
+OUTCOME_KIND_LAPSE: OutcomeKind
 REPLY_STATE_UNSPECIFIED: ReplyState
 REPLY_STATE_ANSWERED: ReplyState
 REPLY_STATE_LOST: ReplyState
@@ -106,17 +140,19 @@ FAILURE_MODE_RESPOND: FailureMode
 FAILURE_MODE_CLOSE: FailureMode
 
 class ConfigureRequest(_message.Message):
-    __slots__ = ("name", "config", "host_version")
+    __slots__ = ("name", "config", "host_version", "offers_deliveries")
     NAME_FIELD_NUMBER: _ClassVar[int]
     CONFIG_FIELD_NUMBER: _ClassVar[int]
     HOST_VERSION_FIELD_NUMBER: _ClassVar[int]
+    OFFERS_DELIVERIES_FIELD_NUMBER: _ClassVar[int]
     name: str
     config: bytes
     host_version: str
-    def __init__(self, name: _Optional[str] = ..., config: _Optional[bytes] = ..., host_version: _Optional[str] = ...) -> None: ...
+    offers_deliveries: bool
+    def __init__(self, name: _Optional[str] = ..., config: _Optional[bytes] = ..., host_version: _Optional[str] = ..., offers_deliveries: _Optional[bool] = ...) -> None: ...
 
 class ConfigureResponse(_message.Message):
-    __slots__ = ("name", "decides", "observes", "budget", "needs_frame", "max_message_bytes", "needs_records", "maps_endpoints")
+    __slots__ = ("name", "decides", "observes", "budget", "needs_frame", "max_message_bytes", "needs_records", "maps_endpoints", "observes_deliveries", "observes_lapses", "decides_types")
     NAME_FIELD_NUMBER: _ClassVar[int]
     DECIDES_FIELD_NUMBER: _ClassVar[int]
     OBSERVES_FIELD_NUMBER: _ClassVar[int]
@@ -125,6 +161,9 @@ class ConfigureResponse(_message.Message):
     MAX_MESSAGE_BYTES_FIELD_NUMBER: _ClassVar[int]
     NEEDS_RECORDS_FIELD_NUMBER: _ClassVar[int]
     MAPS_ENDPOINTS_FIELD_NUMBER: _ClassVar[int]
+    OBSERVES_DELIVERIES_FIELD_NUMBER: _ClassVar[int]
+    OBSERVES_LAPSES_FIELD_NUMBER: _ClassVar[int]
+    DECIDES_TYPES_FIELD_NUMBER: _ClassVar[int]
     name: str
     decides: bool
     observes: bool
@@ -133,7 +172,10 @@ class ConfigureResponse(_message.Message):
     max_message_bytes: int
     needs_records: bool
     maps_endpoints: bool
-    def __init__(self, name: _Optional[str] = ..., decides: _Optional[bool] = ..., observes: _Optional[bool] = ..., budget: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ..., needs_frame: _Optional[bool] = ..., max_message_bytes: _Optional[int] = ..., needs_records: _Optional[bool] = ..., maps_endpoints: _Optional[bool] = ...) -> None: ...
+    observes_deliveries: bool
+    observes_lapses: bool
+    decides_types: _containers.RepeatedScalarFieldContainer[AcknowledgeType]
+    def __init__(self, name: _Optional[str] = ..., decides: _Optional[bool] = ..., observes: _Optional[bool] = ..., budget: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ..., needs_frame: _Optional[bool] = ..., max_message_bytes: _Optional[int] = ..., needs_records: _Optional[bool] = ..., maps_endpoints: _Optional[bool] = ..., observes_deliveries: _Optional[bool] = ..., observes_lapses: _Optional[bool] = ..., decides_types: _Optional[_Iterable[_Union[AcknowledgeType, str]]] = ...) -> None: ...
 
 class DecideRequest(_message.Message):
     __slots__ = ("id", "request", "time_left", "records")
@@ -208,10 +250,12 @@ class DecideResponse(_message.Message):
     def __init__(self, id: _Optional[int] = ..., verdict: _Optional[_Union[Verdict, _Mapping]] = ..., error: _Optional[str] = ..., records: _Optional[_Union[RecordsWanted, _Mapping]] = ...) -> None: ...
 
 class RecordsWanted(_message.Message):
-    __slots__ = ("ranges",)
+    __slots__ = ("ranges", "enough_bytes")
     RANGES_FIELD_NUMBER: _ClassVar[int]
+    ENOUGH_BYTES_FIELD_NUMBER: _ClassVar[int]
     ranges: _containers.RepeatedCompositeFieldContainer[OffsetRange]
-    def __init__(self, ranges: _Optional[_Iterable[_Union[OffsetRange, _Mapping]]] = ...) -> None: ...
+    enough_bytes: int
+    def __init__(self, ranges: _Optional[_Iterable[_Union[OffsetRange, _Mapping]]] = ..., enough_bytes: _Optional[int] = ...) -> None: ...
 
 class OffsetRange(_message.Message):
     __slots__ = ("topic_id", "partition", "first", "last")
@@ -242,7 +286,7 @@ class ObserveResponse(_message.Message):
     def __init__(self, taken: _Optional[int] = ..., failed: _Optional[int] = ...) -> None: ...
 
 class Request(_message.Message):
-    __slots__ = ("connection", "principal", "software", "api_key", "api_version", "correlation_id", "client_id", "carrier", "decoding", "problem", "group_id", "member_id", "session_epoch", "renew_ack", "partitions", "received", "frame")
+    __slots__ = ("connection", "principal", "software", "api_key", "api_version", "correlation_id", "client_id", "carrier", "decoding", "problem", "group_id", "member_id", "session_epoch", "renew_ack", "partitions", "received", "frame", "delivery_limit", "held")
     CONNECTION_FIELD_NUMBER: _ClassVar[int]
     PRINCIPAL_FIELD_NUMBER: _ClassVar[int]
     SOFTWARE_FIELD_NUMBER: _ClassVar[int]
@@ -260,6 +304,8 @@ class Request(_message.Message):
     PARTITIONS_FIELD_NUMBER: _ClassVar[int]
     RECEIVED_FIELD_NUMBER: _ClassVar[int]
     FRAME_FIELD_NUMBER: _ClassVar[int]
+    DELIVERY_LIMIT_FIELD_NUMBER: _ClassVar[int]
+    HELD_FIELD_NUMBER: _ClassVar[int]
     connection: Connection
     principal: Principal
     software: str
@@ -277,10 +323,24 @@ class Request(_message.Message):
     partitions: _containers.RepeatedCompositeFieldContainer[Partition]
     received: _timestamp_pb2.Timestamp
     frame: bytes
-    def __init__(self, connection: _Optional[_Union[Connection, _Mapping]] = ..., principal: _Optional[_Union[Principal, _Mapping]] = ..., software: _Optional[str] = ..., api_key: _Optional[int] = ..., api_version: _Optional[int] = ..., correlation_id: _Optional[int] = ..., client_id: _Optional[str] = ..., carrier: _Optional[_Union[Carrier, str]] = ..., decoding: _Optional[_Union[Decoding, str]] = ..., problem: _Optional[_Union[Problem, _Mapping]] = ..., group_id: _Optional[str] = ..., member_id: _Optional[str] = ..., session_epoch: _Optional[int] = ..., renew_ack: _Optional[bool] = ..., partitions: _Optional[_Iterable[_Union[Partition, _Mapping]]] = ..., received: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., frame: _Optional[bytes] = ...) -> None: ...
+    delivery_limit: DeliveryLimit
+    held: _containers.RepeatedCompositeFieldContainer[Held]
+    def __init__(self, connection: _Optional[_Union[Connection, _Mapping]] = ..., principal: _Optional[_Union[Principal, _Mapping]] = ..., software: _Optional[str] = ..., api_key: _Optional[int] = ..., api_version: _Optional[int] = ..., correlation_id: _Optional[int] = ..., client_id: _Optional[str] = ..., carrier: _Optional[_Union[Carrier, str]] = ..., decoding: _Optional[_Union[Decoding, str]] = ..., problem: _Optional[_Union[Problem, _Mapping]] = ..., group_id: _Optional[str] = ..., member_id: _Optional[str] = ..., session_epoch: _Optional[int] = ..., renew_ack: _Optional[bool] = ..., partitions: _Optional[_Iterable[_Union[Partition, _Mapping]]] = ..., received: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., frame: _Optional[bytes] = ..., delivery_limit: _Optional[_Union[DeliveryLimit, _Mapping]] = ..., held: _Optional[_Iterable[_Union[Held, _Mapping]]] = ...) -> None: ...
+
+class Held(_message.Message):
+    __slots__ = ("topic_id", "partition", "acquired", "settled")
+    TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
+    PARTITION_FIELD_NUMBER: _ClassVar[int]
+    ACQUIRED_FIELD_NUMBER: _ClassVar[int]
+    SETTLED_FIELD_NUMBER: _ClassVar[int]
+    topic_id: bytes
+    partition: int
+    acquired: _containers.RepeatedCompositeFieldContainer[Acquisition]
+    settled: _containers.RepeatedCompositeFieldContainer[Piece]
+    def __init__(self, topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., acquired: _Optional[_Iterable[_Union[Acquisition, _Mapping]]] = ..., settled: _Optional[_Iterable[_Union[Piece, _Mapping]]] = ...) -> None: ...
 
 class Connection(_message.Message):
-    __slots__ = ("id", "listener", "broker_id", "client", "upstream", "opened", "load_balancer")
+    __slots__ = ("id", "listener", "broker_id", "client", "upstream", "opened", "load_balancer", "certificate")
     ID_FIELD_NUMBER: _ClassVar[int]
     LISTENER_FIELD_NUMBER: _ClassVar[int]
     BROKER_ID_FIELD_NUMBER: _ClassVar[int]
@@ -288,6 +348,7 @@ class Connection(_message.Message):
     UPSTREAM_FIELD_NUMBER: _ClassVar[int]
     OPENED_FIELD_NUMBER: _ClassVar[int]
     LOAD_BALANCER_FIELD_NUMBER: _ClassVar[int]
+    CERTIFICATE_FIELD_NUMBER: _ClassVar[int]
     id: str
     listener: str
     broker_id: int
@@ -295,7 +356,8 @@ class Connection(_message.Message):
     upstream: str
     opened: _timestamp_pb2.Timestamp
     load_balancer: str
-    def __init__(self, id: _Optional[str] = ..., listener: _Optional[str] = ..., broker_id: _Optional[int] = ..., client: _Optional[str] = ..., upstream: _Optional[str] = ..., opened: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., load_balancer: _Optional[str] = ...) -> None: ...
+    certificate: str
+    def __init__(self, id: _Optional[str] = ..., listener: _Optional[str] = ..., broker_id: _Optional[int] = ..., client: _Optional[str] = ..., upstream: _Optional[str] = ..., opened: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., load_balancer: _Optional[str] = ..., certificate: _Optional[str] = ...) -> None: ...
 
 class Principal(_message.Message):
     __slots__ = ("name", "source", "verified_by", "claim")
@@ -338,20 +400,24 @@ class Partition(_message.Message):
     def __init__(self, topic_id: _Optional[bytes] = ..., topic: _Optional[str] = ..., index: _Optional[int] = ..., ranges: _Optional[_Iterable[_Union[Range, _Mapping]]] = ..., malformed: _Optional[bool] = ..., acquired: _Optional[_Iterable[_Union[Acquisition, _Mapping]]] = ..., changed: _Optional[_Iterable[_Union[Piece, _Mapping]]] = ...) -> None: ...
 
 class Acquisition(_message.Message):
-    __slots__ = ("first", "last", "delivery_count", "acquired", "lock_left", "forwarded")
+    __slots__ = ("first", "last", "delivery_count", "acquired", "lock_left", "forwarded", "lock", "dense")
     FIRST_FIELD_NUMBER: _ClassVar[int]
     LAST_FIELD_NUMBER: _ClassVar[int]
     DELIVERY_COUNT_FIELD_NUMBER: _ClassVar[int]
     ACQUIRED_FIELD_NUMBER: _ClassVar[int]
     LOCK_LEFT_FIELD_NUMBER: _ClassVar[int]
     FORWARDED_FIELD_NUMBER: _ClassVar[int]
+    LOCK_FIELD_NUMBER: _ClassVar[int]
+    DENSE_FIELD_NUMBER: _ClassVar[int]
     first: int
     last: int
     delivery_count: int
     acquired: _timestamp_pb2.Timestamp
     lock_left: _duration_pb2.Duration
     forwarded: AcknowledgeType
-    def __init__(self, first: _Optional[int] = ..., last: _Optional[int] = ..., delivery_count: _Optional[int] = ..., acquired: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., lock_left: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ..., forwarded: _Optional[_Union[AcknowledgeType, str]] = ...) -> None: ...
+    lock: _duration_pb2.Duration
+    dense: bool
+    def __init__(self, first: _Optional[int] = ..., last: _Optional[int] = ..., delivery_count: _Optional[int] = ..., acquired: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., lock_left: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ..., forwarded: _Optional[_Union[AcknowledgeType, str]] = ..., lock: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ..., dense: _Optional[bool] = ...) -> None: ...
 
 class Range(_message.Message):
     __slots__ = ("first", "last", "type")
@@ -480,18 +546,70 @@ class ReplyEdit(_message.Message):
     def __init__(self, top_level: _Optional[bool] = ..., topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., error_code: _Optional[int] = ..., message: _Optional[str] = ...) -> None: ...
 
 class Outcome(_message.Message):
-    __slots__ = ("kind", "request", "reply", "decision", "note")
+    __slots__ = ("kind", "request", "reply", "decision", "note", "delivery", "lapse")
     KIND_FIELD_NUMBER: _ClassVar[int]
     REQUEST_FIELD_NUMBER: _ClassVar[int]
     REPLY_FIELD_NUMBER: _ClassVar[int]
     DECISION_FIELD_NUMBER: _ClassVar[int]
     NOTE_FIELD_NUMBER: _ClassVar[int]
+    DELIVERY_FIELD_NUMBER: _ClassVar[int]
+    LAPSE_FIELD_NUMBER: _ClassVar[int]
     kind: OutcomeKind
     request: Request
     reply: Reply
     decision: Decision
     note: str
-    def __init__(self, kind: _Optional[_Union[OutcomeKind, str]] = ..., request: _Optional[_Union[Request, _Mapping]] = ..., reply: _Optional[_Union[Reply, _Mapping]] = ..., decision: _Optional[_Union[Decision, _Mapping]] = ..., note: _Optional[str] = ...) -> None: ...
+    delivery: Delivery
+    lapse: Lapse
+    def __init__(self, kind: _Optional[_Union[OutcomeKind, str]] = ..., request: _Optional[_Union[Request, _Mapping]] = ..., reply: _Optional[_Union[Reply, _Mapping]] = ..., decision: _Optional[_Union[Decision, _Mapping]] = ..., note: _Optional[str] = ..., delivery: _Optional[_Union[Delivery, _Mapping]] = ..., lapse: _Optional[_Union[Lapse, _Mapping]] = ...) -> None: ...
+
+class DeliveryLimit(_message.Message):
+    __slots__ = ("count", "source")
+    COUNT_FIELD_NUMBER: _ClassVar[int]
+    SOURCE_FIELD_NUMBER: _ClassVar[int]
+    count: int
+    source: LimitSource
+    def __init__(self, count: _Optional[int] = ..., source: _Optional[_Union[LimitSource, str]] = ...) -> None: ...
+
+class Delivery(_message.Message):
+    __slots__ = ("connection", "principal", "software", "client_id", "group_id", "member_id", "topic_id", "topic", "partition", "acquired", "markers", "throttle", "delivery_limit")
+    CONNECTION_FIELD_NUMBER: _ClassVar[int]
+    PRINCIPAL_FIELD_NUMBER: _ClassVar[int]
+    SOFTWARE_FIELD_NUMBER: _ClassVar[int]
+    CLIENT_ID_FIELD_NUMBER: _ClassVar[int]
+    GROUP_ID_FIELD_NUMBER: _ClassVar[int]
+    MEMBER_ID_FIELD_NUMBER: _ClassVar[int]
+    TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
+    TOPIC_FIELD_NUMBER: _ClassVar[int]
+    PARTITION_FIELD_NUMBER: _ClassVar[int]
+    ACQUIRED_FIELD_NUMBER: _ClassVar[int]
+    MARKERS_FIELD_NUMBER: _ClassVar[int]
+    THROTTLE_FIELD_NUMBER: _ClassVar[int]
+    DELIVERY_LIMIT_FIELD_NUMBER: _ClassVar[int]
+    connection: Connection
+    principal: Principal
+    software: str
+    client_id: str
+    group_id: str
+    member_id: str
+    topic_id: bytes
+    topic: str
+    partition: int
+    acquired: _containers.RepeatedCompositeFieldContainer[Acquisition]
+    markers: _containers.RepeatedScalarFieldContainer[int]
+    throttle: _duration_pb2.Duration
+    delivery_limit: DeliveryLimit
+    def __init__(self, connection: _Optional[_Union[Connection, _Mapping]] = ..., principal: _Optional[_Union[Principal, _Mapping]] = ..., software: _Optional[str] = ..., client_id: _Optional[str] = ..., group_id: _Optional[str] = ..., member_id: _Optional[str] = ..., topic_id: _Optional[bytes] = ..., topic: _Optional[str] = ..., partition: _Optional[int] = ..., acquired: _Optional[_Iterable[_Union[Acquisition, _Mapping]]] = ..., markers: _Optional[_Iterable[int]] = ..., throttle: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ..., delivery_limit: _Optional[_Union[DeliveryLimit, _Mapping]] = ...) -> None: ...
+
+class Lapse(_message.Message):
+    __slots__ = ("delivery", "reason", "noticed")
+    DELIVERY_FIELD_NUMBER: _ClassVar[int]
+    REASON_FIELD_NUMBER: _ClassVar[int]
+    NOTICED_FIELD_NUMBER: _ClassVar[int]
+    delivery: Delivery
+    reason: LapseReason
+    noticed: _timestamp_pb2.Timestamp
+    def __init__(self, delivery: _Optional[_Union[Delivery, _Mapping]] = ..., reason: _Optional[_Union[LapseReason, str]] = ..., noticed: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ...) -> None: ...
 
 class Reply(_message.Message):
     __slots__ = ("state", "after", "error_code", "error_message", "lock_timeout_ms", "partitions")

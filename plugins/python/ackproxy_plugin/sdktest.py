@@ -7,18 +7,19 @@ from dataclasses import dataclass, field
 from . import policy_pb2 as pb
 from ._acks import ACCEPT, GAP, REJECT, RENEW, Ack
 from ._hooks import call
-from ._policy import Observer, Policy
+from ._policy import DeliveryObserver, LapseObserver, Observer, Policy, assume_missing_limit, check_traits, traits_of
 from ._records import decide_with_records
 
 _INVALID_RECORD_STATE = 121
+_LOCK_SECONDS = 30
 
 
 @dataclass
 class Record:
-    """A record that a member has got, and now acknowledges."""
+    """A record that a member has got, and now acknowledges. deliver and lapse need no type."""
 
     offset: int
-    type: pb.AcknowledgeType
+    type: pb.AcknowledgeType = GAP
     delivery_count: int = 1
     key: bytes | None = None
     value: bytes | None = None
@@ -36,12 +37,15 @@ class Request:
     client_id: str = ""
     principal: str = ""
     broker_error: int = 0
+    delivery_limit: int = 0
+    """The group's limit, as the brokers report it. With 0, the default is assumed."""
 
     def send(self, policy: Policy | Observer) -> list[pb.Piece]:
         """Asks the policy about the request, and then shows it the outcome.
 
         The result has a piece for each record, which says what the broker gets. An invalid edit raises ValueError.
         """
+        check_traits(policy)
         request = self._message()
         verdict = pb.Verdict()
         if isinstance(policy, Policy):
@@ -56,21 +60,57 @@ class Request:
             call("observe", policy.observe, self._outcome(request, verdict, pieces))
         return pieces
 
+    def deliver(self, observer: DeliveryObserver) -> None:
+        """Shows the observer the delivery of the records. Raises a TypeError unless it has asked for deliveries."""
+        if not traits_of(observer).deliveries:
+            raise TypeError("the observer needs the attribute traits = Traits(deliveries=True)")
+        call("delivered", observer.delivered, self._delivery())
+
+    def lapse(self, observer: LapseObserver, reason: pb.LapseReason) -> None:
+        """Ends the delivery without an acknowledgement. Raises a TypeError unless the observer has asked for lapses."""
+        if not traits_of(observer).lapses:
+            raise TypeError("the observer needs the attribute traits = Traits(lapses=True)")
+        held_seconds = _LOCK_SECONDS if reason == pb.LAPSE_REASON_LOCK_EXPIRED else 0
+        lapse = pb.Lapse(delivery=self._delivery(held_seconds), reason=reason)
+        lapse.noticed.GetCurrentTime()
+        call("lapsed", observer.lapsed, lapse)
+
     def _topic_id(self) -> bytes:
         return hashlib.sha256(self.topic.encode()).digest()[:16]
 
-    def _message(self) -> pb.Request:
-        partition = pb.Partition(topic_id=self._topic_id(), topic=self.topic, index=self.partition)
+    def _delivery(self, held_seconds: int = 0) -> pb.Delivery:
+        delivery = pb.Delivery(
+            principal=pb.Principal(name=self.principal),
+            client_id=self.client_id,
+            group_id=self.group,
+            member_id="member",
+            topic_id=self._topic_id(),
+            topic=self.topic,
+            partition=self.partition,
+            delivery_limit=pb.DeliveryLimit(count=self.delivery_limit, source=pb.LIMIT_SOURCE_BROKER),
+        )
+        assume_missing_limit(delivery)
         previous = -1
         for index, r in enumerate(self.records):
-            if r.offset <= previous or not ACCEPT <= r.type <= RENEW:
-                raise ValueError(
-                    f"records[{index}] needs a higher offset than the one before, and a type such as REJECT"
-                )
+            if r.offset <= previous:
+                raise ValueError(f"records[{index}] needs a higher offset than the one before")
             previous = r.offset
+            acquired = delivery.acquired.add(first=r.offset, last=r.offset, delivery_count=r.delivery_count, dense=True)
+            acquired.acquired.GetCurrentTime()
+            acquired.acquired.seconds -= held_seconds
+            acquired.lock.FromSeconds(_LOCK_SECONDS)
+            acquired.lock_left.FromSeconds(_LOCK_SECONDS - held_seconds)
+        return delivery
+
+    def _message(self) -> pb.Request:
+        delivery = self._delivery()
+        partition = pb.Partition(
+            topic_id=self._topic_id(), topic=self.topic, index=self.partition, acquired=delivery.acquired
+        )
+        for index, r in enumerate(self.records):
+            if not ACCEPT <= r.type <= RENEW:
+                raise ValueError(f"records[{index}] needs a type such as REJECT")
             partition.ranges.add(first=r.offset, last=r.offset, type=r.type)
-            acquired = partition.acquired.add(first=r.offset, last=r.offset, delivery_count=r.delivery_count)
-            acquired.lock_left.FromSeconds(30)
         return pb.Request(
             principal=pb.Principal(name=self.principal),
             client_id=self.client_id,
@@ -80,6 +120,7 @@ class Request:
             session_epoch=1,
             renew_ack=any(r.type == RENEW for r in self.records),
             partitions=[partition],
+            delivery_limit=delivery.delivery_limit,
         )
 
     def _fetch(self, _: list[Ack]) -> list[pb.Record]:

@@ -12,13 +12,15 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/plugins/internal/wire"
+	"github.com/ackproxy/ackproxy/plugins/sdk"
 	"github.com/ackproxy/ackproxy/policy"
 )
 
 // Record is a record that a member has got, and now acknowledges.
 type Record struct {
 	Offset        int64
-	Type          int8  // policy.Accept, policy.Release or policy.Reject
+	Type          int8  // policy.Accept, policy.Release, policy.Reject or policy.Renew; Deliver and Lapse ignore it
 	DeliveryCount int16 // 0 means 1
 	Key, Value    []byte
 	Headers       []policy.RecordHeader
@@ -33,14 +35,19 @@ type Request struct {
 	Principal string   // as in User:alice
 	Records   []Record // with ascending offsets
 
-	BrokerError int16 // the broker's error code, which only Observe sees; 0: it has applied the acknowledgements
+	DeliveryLimit int   // the group's limit, as the brokers report it; 0: the default is assumed
+	BrokerError   int16 // the broker's error code, which only Observe sees; 0: it has applied the acknowledgements
 }
 
 // Send asks a policy about the request as the proxy does, and then shows it the outcome if it is a policy.Observer. The
 // result has one piece for each record, which says what the broker gets. The error is from the policy, or says why
-// its verdict is not valid.
+// its verdict is not valid. A request without any of the policy's sdk.Interests.AckTypes skips the decision.
 func (r Request) Send(p policy.Policy) ([]policy.Piece, error) {
-	chain, err := policy.NewChain(policy.Member{Policy: p, Timeout: time.Minute}) // a test must pass on a busy machine
+	chain, err := policy.NewChain(policy.Member{
+		Policy:  p,
+		Filter:  wire.AckTypes(interestsOf(p).AckTypes),
+		Timeout: time.Minute, // a test must pass on a busy machine
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -75,56 +82,146 @@ func (r Request) Send(p policy.Policy) ([]policy.Piece, error) {
 	return result, nil
 }
 
-// buildOutcome returns the request with its deliveries and the broker's response.
-func (r Request) buildOutcome() (*policy.Outcome, error) {
+// Observe shows an observer the outcome of the request, about which no policy has decided.
+func (r Request) Observe(observer policy.Observer) error {
+	o, err := r.buildOutcome()
+	if err != nil {
+		return err
+	}
+
+	o.Request.Records = nil // as in a plugin
+	observer.Observe(o)
+	return nil
+}
+
+// Deliver shows an observer the delivery of the records. It returns an error if a proxy would not do that, because the
+// observer has not asked for deliveries.
+func (r Request) Deliver(observer policy.Observer) error {
+	receiver, ok := observer.(interface{ Delivered(*policy.Delivery) })
+	if !ok || !interestsOf(observer).Deliveries {
+		return errors.New("sdktest: the observer needs a method Delivered, and a method Interests that sets Deliveries")
+	}
+
+	delivery, err := r.buildDelivery(time.Now())
+	if err != nil {
+		return err
+	}
+	receiver.Delivered(delivery)
+	return nil
+}
+
+// Lapse shows an observer that the delivery of the records has ended without an acknowledgement. It returns an error if
+// a proxy would not do that, because the observer has not asked for lapses.
+func (r Request) Lapse(observer policy.Observer, why policy.LapseReason) error {
+	receiver, ok := observer.(interface{ Lapsed(*policy.Lapse) })
+	if !ok || !interestsOf(observer).Lapses {
+		return errors.New("sdktest: the observer needs a method Lapsed, and a method Interests that sets Lapses")
+	}
+
+	now := time.Now()
+	deliveredAt := now
+	if why == policy.LockExpired {
+		deliveredAt = now.Add(-lockDuration)
+	}
+
+	delivery, err := r.buildDelivery(deliveredAt)
+	if err != nil {
+		return err
+	}
+	receiver.Lapsed(&policy.Lapse{Delivery: *delivery, Why: why, At: now})
+	return nil
+}
+
+func interestsOf(instance any) sdk.Interests {
+	if declarer, ok := instance.(interface{ Interests() sdk.Interests }); ok {
+		return declarer.Interests()
+	}
+	return sdk.Interests{}
+}
+
+const lockDuration = 30 * time.Second
+
+func (r Request) buildDelivery(at time.Time) (*policy.Delivery, error) {
 	if len(r.Records) == 0 {
 		return nil, errors.New("sdktest: the request has no records")
 	}
 
-	now := time.Now()
 	sum := sha256.Sum256([]byte(r.Topic))
-	topic := codec.AckTopic{TopicID: codec.UUID(sum[:16])}
+	delivery := &policy.Delivery{
+		Client: &policy.Client{
+			Conn:      &policy.Conn{ID: "c-1"},
+			Principal: policy.Principal{Name: r.Principal},
+			ClientID:  r.ClientID,
+		},
+		Group:         r.Group,
+		Member:        "member",
+		TopicID:       codec.UUID(sum[:16]),
+		Topic:         r.Topic,
+		Partition:     r.Partition,
+		Records:       wire.NoRecords{},
+		DeliveryLimit: policy.DeliveryLimit{Count: policy.DefaultDeliveryLimit, Source: policy.LimitAssumed},
+	}
+	if r.DeliveryLimit > 0 {
+		delivery.DeliveryLimit = policy.DeliveryLimit{Count: r.DeliveryLimit, Source: policy.LimitFromBroker}
+	}
 
-	partition := codec.AckPartition{PartitionIndex: r.Partition}
-	held := policy.Held{TopicID: topic.TopicID, Partition: r.Partition}
 	previous := int64(-1)
 	for i, record := range r.Records {
-		if record.Offset <= previous || record.Type < policy.Accept || record.Type > policy.Reject {
-			return nil, fmt.Errorf("sdktest: Records[%d] needs a higher Offset than the one before, and the Type Accept, Release or Reject", i)
+		if record.Offset <= previous {
+			return nil, fmt.Errorf("sdktest: Records[%d] needs a higher Offset than the one before", i)
 		}
 
 		previous = record.Offset
+		delivery.Acquired = append(delivery.Acquired, policy.Acquisition{
+			First:         record.Offset,
+			Last:          record.Offset,
+			DeliveryCount: cmp.Or(record.DeliveryCount, 1),
+			Acquired:      at,
+			LockUntil:     at.Add(lockDuration),
+			Dense:         true,
+		})
+	}
+	return delivery, nil
+}
+
+// buildOutcome returns the request with its deliveries and the broker's response.
+func (r Request) buildOutcome() (*policy.Outcome, error) {
+	now := time.Now()
+	delivery, err := r.buildDelivery(now)
+	if err != nil {
+		return nil, err
+	}
+
+	partition := codec.AckPartition{PartitionIndex: r.Partition}
+	for i, record := range r.Records {
+		if record.Type < policy.Accept || record.Type > policy.Renew {
+			return nil, fmt.Errorf("sdktest: Records[%d] needs the Type Accept, Release, Reject or Renew", i)
+		}
 		partition.Batches.Append(codec.AckBatch{
 			FirstOffset: record.Offset,
 			LastOffset:  record.Offset,
 			Types:       []byte{byte(record.Type)},
 		})
-
-		held.Acquired = append(held.Acquired, policy.Acquisition{
-			First:         record.Offset,
-			Last:          record.Offset,
-			DeliveryCount: cmp.Or(record.DeliveryCount, 1),
-			Acquired:      now,
-			LockUntil:     now.Add(30 * time.Second),
-			Dense:         true,
-		})
 	}
 
+	held := policy.Held{TopicID: delivery.TopicID, Topic: r.Topic, Partition: r.Partition, Acquired: delivery.Acquired}
+	topic := codec.AckTopic{TopicID: delivery.TopicID}
 	topic.Partitions.Append(partition)
 	o := &policy.Outcome{
 		Request: policy.Request{
-			Conn:         &policy.Conn{ID: "c-1"},
-			Principal:    policy.Principal{Name: r.Principal},
-			ClientID:     []byte(r.ClientID),
-			APIKey:       codec.KeyShareAcknowledge,
-			APIVersion:   1,
-			Carrier:      policy.ShareAcknowledge,
-			SessionEpoch: 1,
-			GroupID:      []byte(r.Group),
-			MemberID:     []byte("member"),
-			Held:         []policy.Held{held},
-			Records:      deliveredRecords(r.Records),
-			Received:     now,
+			Conn:          delivery.Client.Conn,
+			Principal:     delivery.Client.Principal,
+			ClientID:      []byte(r.ClientID),
+			APIKey:        codec.KeyShareAcknowledge,
+			APIVersion:    1,
+			Carrier:       policy.ShareAcknowledge,
+			SessionEpoch:  1,
+			GroupID:       []byte(r.Group),
+			MemberID:      []byte(delivery.Member),
+			Held:          []policy.Held{held},
+			Records:       deliveredRecords(r.Records),
+			Received:      now,
+			DeliveryLimit: delivery.DeliveryLimit,
 		},
 		Reply: policy.Reply{
 			Received: now,
@@ -132,6 +229,11 @@ func (r Request) buildOutcome() (*policy.Outcome, error) {
 				{TopicID: topic.TopicID, Partition: r.Partition, ErrorCode: r.BrokerError},
 			},
 		},
+	}
+
+	if slices.ContainsFunc(r.Records, func(record Record) bool { return record.Type == policy.Renew }) {
+		o.Request.APIVersion = 2
+		o.Request.RenewAck = true
 	}
 
 	o.Request.Topics.Append(topic)

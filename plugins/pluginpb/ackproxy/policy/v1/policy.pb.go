@@ -329,6 +329,134 @@ func (Close) EnumDescriptor() ([]byte, []int) {
 	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{4}
 }
 
+// LimitSource says whether a delivery limit is known or assumed.
+type LimitSource int32
+
+const (
+	LimitSource_LIMIT_SOURCE_UNSPECIFIED LimitSource = 0
+	// A dlq policy has read the limit from the brokers.
+	LimitSource_LIMIT_SOURCE_BROKER LimitSource = 1
+	// The setting audit.delivery_limits names the group.
+	LimitSource_LIMIT_SOURCE_CONFIGURED LimitSource = 2
+	// The default, or the highest delivery count that ackproxy has seen in the group.
+	LimitSource_LIMIT_SOURCE_ASSUMED LimitSource = 3
+)
+
+// Enum value maps for LimitSource.
+var (
+	LimitSource_name = map[int32]string{
+		0: "LIMIT_SOURCE_UNSPECIFIED",
+		1: "LIMIT_SOURCE_BROKER",
+		2: "LIMIT_SOURCE_CONFIGURED",
+		3: "LIMIT_SOURCE_ASSUMED",
+	}
+	LimitSource_value = map[string]int32{
+		"LIMIT_SOURCE_UNSPECIFIED": 0,
+		"LIMIT_SOURCE_BROKER":      1,
+		"LIMIT_SOURCE_CONFIGURED":  2,
+		"LIMIT_SOURCE_ASSUMED":     3,
+	}
+)
+
+func (x LimitSource) Enum() *LimitSource {
+	p := new(LimitSource)
+	*p = x
+	return p
+}
+
+func (x LimitSource) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (LimitSource) Descriptor() protoreflect.EnumDescriptor {
+	return file_ackproxy_policy_v1_policy_proto_enumTypes[5].Descriptor()
+}
+
+func (LimitSource) Type() protoreflect.EnumType {
+	return &file_ackproxy_policy_v1_policy_proto_enumTypes[5]
+}
+
+func (x LimitSource) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use LimitSource.Descriptor instead.
+func (LimitSource) EnumDescriptor() ([]byte, []int) {
+	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{5}
+}
+
+// LapseReason says why a delivery has ended without an acknowledgement.
+type LapseReason int32
+
+const (
+	LapseReason_LAPSE_REASON_UNSPECIFIED LapseReason = 0
+	// The broker accepted no acknowledgement in time.
+	LapseReason_LAPSE_REASON_LOCK_EXPIRED LapseReason = 1
+	// The member ended its share session.
+	LapseReason_LAPSE_REASON_SESSION_CLOSED LapseReason = 2
+	// The connection ended, and the broker did not cause that.
+	LapseReason_LAPSE_REASON_CONNECTION_CLOSED LapseReason = 3
+	// ackproxy stopped, and cut the connection.
+	LapseReason_LAPSE_REASON_PROXY_STOPPED LapseReason = 4
+	// The member got the records again.
+	LapseReason_LAPSE_REASON_REDELIVERED LapseReason = 5
+	// The broker ended the connection. Even records on their last delivery may come again.
+	LapseReason_LAPSE_REASON_BROKER_CLOSED LapseReason = 6
+	// The partition has a new leader. The records come again with the same delivery count.
+	LapseReason_LAPSE_REASON_LEADER_CHANGED LapseReason = 7
+)
+
+// Enum value maps for LapseReason.
+var (
+	LapseReason_name = map[int32]string{
+		0: "LAPSE_REASON_UNSPECIFIED",
+		1: "LAPSE_REASON_LOCK_EXPIRED",
+		2: "LAPSE_REASON_SESSION_CLOSED",
+		3: "LAPSE_REASON_CONNECTION_CLOSED",
+		4: "LAPSE_REASON_PROXY_STOPPED",
+		5: "LAPSE_REASON_REDELIVERED",
+		6: "LAPSE_REASON_BROKER_CLOSED",
+		7: "LAPSE_REASON_LEADER_CHANGED",
+	}
+	LapseReason_value = map[string]int32{
+		"LAPSE_REASON_UNSPECIFIED":       0,
+		"LAPSE_REASON_LOCK_EXPIRED":      1,
+		"LAPSE_REASON_SESSION_CLOSED":    2,
+		"LAPSE_REASON_CONNECTION_CLOSED": 3,
+		"LAPSE_REASON_PROXY_STOPPED":     4,
+		"LAPSE_REASON_REDELIVERED":       5,
+		"LAPSE_REASON_BROKER_CLOSED":     6,
+		"LAPSE_REASON_LEADER_CHANGED":    7,
+	}
+)
+
+func (x LapseReason) Enum() *LapseReason {
+	p := new(LapseReason)
+	*p = x
+	return p
+}
+
+func (x LapseReason) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (LapseReason) Descriptor() protoreflect.EnumDescriptor {
+	return file_ackproxy_policy_v1_policy_proto_enumTypes[6].Descriptor()
+}
+
+func (LapseReason) Type() protoreflect.EnumType {
+	return &file_ackproxy_policy_v1_policy_proto_enumTypes[6]
+}
+
+func (x LapseReason) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use LapseReason.Descriptor instead.
+func (LapseReason) EnumDescriptor() ([]byte, []int) {
+	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{6}
+}
+
 // OutcomeKind says what an outcome is about.
 type OutcomeKind int32
 
@@ -342,6 +470,10 @@ const (
 	OutcomeKind_OUTCOME_KIND_ADMIN_REQUEST OutcomeKind = 3
 	// A connection that could not be read, completely or from some point on.
 	OutcomeKind_OUTCOME_KIND_COVERAGE_GAP OutcomeKind = 4
+	// A member has received records. Only with ConfigureResponse.observes_deliveries.
+	OutcomeKind_OUTCOME_KIND_DELIVERY OutcomeKind = 5
+	// A delivery has ended without an acknowledgement. Only with ConfigureResponse.observes_lapses.
+	OutcomeKind_OUTCOME_KIND_LAPSE OutcomeKind = 6
 )
 
 // Enum value maps for OutcomeKind.
@@ -352,6 +484,8 @@ var (
 		2: "OUTCOME_KIND_UNDECODABLE",
 		3: "OUTCOME_KIND_ADMIN_REQUEST",
 		4: "OUTCOME_KIND_COVERAGE_GAP",
+		5: "OUTCOME_KIND_DELIVERY",
+		6: "OUTCOME_KIND_LAPSE",
 	}
 	OutcomeKind_value = map[string]int32{
 		"OUTCOME_KIND_UNSPECIFIED":     0,
@@ -359,6 +493,8 @@ var (
 		"OUTCOME_KIND_UNDECODABLE":     2,
 		"OUTCOME_KIND_ADMIN_REQUEST":   3,
 		"OUTCOME_KIND_COVERAGE_GAP":    4,
+		"OUTCOME_KIND_DELIVERY":        5,
+		"OUTCOME_KIND_LAPSE":           6,
 	}
 )
 
@@ -373,11 +509,11 @@ func (x OutcomeKind) String() string {
 }
 
 func (OutcomeKind) Descriptor() protoreflect.EnumDescriptor {
-	return file_ackproxy_policy_v1_policy_proto_enumTypes[5].Descriptor()
+	return file_ackproxy_policy_v1_policy_proto_enumTypes[7].Descriptor()
 }
 
 func (OutcomeKind) Type() protoreflect.EnumType {
-	return &file_ackproxy_policy_v1_policy_proto_enumTypes[5]
+	return &file_ackproxy_policy_v1_policy_proto_enumTypes[7]
 }
 
 func (x OutcomeKind) Number() protoreflect.EnumNumber {
@@ -386,7 +522,7 @@ func (x OutcomeKind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use OutcomeKind.Descriptor instead.
 func (OutcomeKind) EnumDescriptor() ([]byte, []int) {
-	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{5}
+	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{7}
 }
 
 // ReplyState says how an exchange ended.
@@ -428,11 +564,11 @@ func (x ReplyState) String() string {
 }
 
 func (ReplyState) Descriptor() protoreflect.EnumDescriptor {
-	return file_ackproxy_policy_v1_policy_proto_enumTypes[6].Descriptor()
+	return file_ackproxy_policy_v1_policy_proto_enumTypes[8].Descriptor()
 }
 
 func (ReplyState) Type() protoreflect.EnumType {
-	return &file_ackproxy_policy_v1_policy_proto_enumTypes[6]
+	return &file_ackproxy_policy_v1_policy_proto_enumTypes[8]
 }
 
 func (x ReplyState) Number() protoreflect.EnumNumber {
@@ -441,7 +577,7 @@ func (x ReplyState) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ReplyState.Descriptor instead.
 func (ReplyState) EnumDescriptor() ([]byte, []int) {
-	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{6}
+	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{8}
 }
 
 // FailureMode says what happens to a request when a policy fails or is late.
@@ -481,11 +617,11 @@ func (x FailureMode) String() string {
 }
 
 func (FailureMode) Descriptor() protoreflect.EnumDescriptor {
-	return file_ackproxy_policy_v1_policy_proto_enumTypes[7].Descriptor()
+	return file_ackproxy_policy_v1_policy_proto_enumTypes[9].Descriptor()
 }
 
 func (FailureMode) Type() protoreflect.EnumType {
-	return &file_ackproxy_policy_v1_policy_proto_enumTypes[7]
+	return &file_ackproxy_policy_v1_policy_proto_enumTypes[9]
 }
 
 func (x FailureMode) Number() protoreflect.EnumNumber {
@@ -494,7 +630,7 @@ func (x FailureMode) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use FailureMode.Descriptor instead.
 func (FailureMode) EnumDescriptor() ([]byte, []int) {
-	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{7}
+	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{9}
 }
 
 // ConfigureRequest is the configuration of one policy.
@@ -505,9 +641,11 @@ type ConfigureRequest struct {
 	// The setting config of the policy, as JSON, or {} if there is none. It can contain secrets.
 	Config []byte `protobuf:"bytes,2,opt,name=config,proto3" json:"config,omitempty"`
 	// Version of ackproxy, as in "1.4.0".
-	HostVersion   string `protobuf:"bytes,3,opt,name=host_version,json=hostVersion,proto3" json:"host_version,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	HostVersion string `protobuf:"bytes,3,opt,name=host_version,json=hostVersion,proto3" json:"host_version,omitempty"`
+	// Whether ackproxy knows observes_deliveries and observes_lapses. 0.11.0 and earlier ignore both.
+	OffersDeliveries bool `protobuf:"varint,4,opt,name=offers_deliveries,json=offersDeliveries,proto3" json:"offers_deliveries,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *ConfigureRequest) Reset() {
@@ -561,6 +699,13 @@ func (x *ConfigureRequest) GetHostVersion() string {
 	return ""
 }
 
+func (x *ConfigureRequest) GetOffersDeliveries() bool {
+	if x != nil {
+		return x.OffersDeliveries
+	}
+	return false
+}
+
 // ConfigureResponse says what the plugin needs from ackproxy.
 type ConfigureResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -581,6 +726,13 @@ type ConfigureResponse struct {
 	NeedsRecords bool `protobuf:"varint,7,opt,name=needs_records,json=needsRecords,proto3" json:"needs_records,omitempty"`
 	// Whether to call Endpoints.
 	MapsEndpoints bool `protobuf:"varint,8,opt,name=maps_endpoints,json=mapsEndpoints,proto3" json:"maps_endpoints,omitempty"`
+	// Whether Observe also gets OUTCOME_KIND_DELIVERY. It needs observes.
+	ObservesDeliveries bool `protobuf:"varint,9,opt,name=observes_deliveries,json=observesDeliveries,proto3" json:"observes_deliveries,omitempty"`
+	// Whether Observe also gets OUTCOME_KIND_LAPSE. It needs observes.
+	ObservesLapses bool `protobuf:"varint,10,opt,name=observes_lapses,json=observesLapses,proto3" json:"observes_lapses,omitempty"`
+	// Decide gets only the requests that have one of these types after the changes of earlier policies. Such a request
+	// comes with all its acknowledgements. Empty means all types. ackproxy 0.11.0 and earlier send every request.
+	DecidesTypes  []AcknowledgeType `protobuf:"varint,11,rep,packed,name=decides_types,json=decidesTypes,proto3,enum=ackproxy.policy.v1.AcknowledgeType" json:"decides_types,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -669,6 +821,27 @@ func (x *ConfigureResponse) GetMapsEndpoints() bool {
 		return x.MapsEndpoints
 	}
 	return false
+}
+
+func (x *ConfigureResponse) GetObservesDeliveries() bool {
+	if x != nil {
+		return x.ObservesDeliveries
+	}
+	return false
+}
+
+func (x *ConfigureResponse) GetObservesLapses() bool {
+	if x != nil {
+		return x.ObservesLapses
+	}
+	return false
+}
+
+func (x *ConfigureResponse) GetDecidesTypes() []AcknowledgeType {
+	if x != nil {
+		return x.DecidesTypes
+	}
+	return nil
 }
 
 // DecideRequest asks for a decision, has records for one, or cancels one.
@@ -1141,8 +1314,11 @@ func (*DecideResponse_Records) isDecideResponse_Result() {}
 // RecordsWanted names offsets that the request acknowledges. Records that ackproxy has not seen, or no longer keeps, are
 // missing in the answer.
 type RecordsWanted struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Ranges        []*OffsetRange         `protobuf:"bytes,1,rep,name=ranges,proto3" json:"ranges,omitempty"`
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Ranges []*OffsetRange         `protobuf:"bytes,1,rep,name=ranges,proto3" json:"ranges,omitempty"`
+	// For reading ahead: the answer ends with the record that brings it to this size. 0 means no such limit. ackproxy 0.11.0
+	// and earlier ignore this field.
+	EnoughBytes   int32 `protobuf:"varint,2,opt,name=enough_bytes,json=enoughBytes,proto3" json:"enough_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1182,6 +1358,13 @@ func (x *RecordsWanted) GetRanges() []*OffsetRange {
 		return x.Ranges
 	}
 	return nil
+}
+
+func (x *RecordsWanted) GetEnoughBytes() int32 {
+	if x != nil {
+		return x.EnoughBytes
+	}
+	return 0
 }
 
 // OffsetRange is a range of offsets of a partition.
@@ -1385,12 +1568,17 @@ type Request struct {
 	SessionEpoch int32 `protobuf:"varint,13,opt,name=session_epoch,json=sessionEpoch,proto3" json:"session_epoch,omitempty"`
 	// Whether the request may renew locks (KIP-1222).
 	RenewAck bool `protobuf:"varint,14,opt,name=renew_ack,json=renewAck,proto3" json:"renew_ack,omitempty"`
-	// The acknowledgements. Decide gets them after the changes of earlier policies. Observe gets them as the client sent them.
+	// The acknowledgements. Decide gets them after the changes of earlier policies. In Observe, an outcome without a
+	// decision has them here, as the client sent them. An outcome with a decision has them only there, in Piece.asked.
 	Partitions []*Partition `protobuf:"bytes,15,rep,name=partitions,proto3" json:"partitions,omitempty"`
 	// When the request arrived.
 	Received *timestamppb.Timestamp `protobuf:"bytes,16,opt,name=received,proto3" json:"received,omitempty"`
 	// The original bytes of the request, including the 4 bytes of its size. Empty without ConfigureResponse.needs_frame.
-	Frame         []byte `protobuf:"bytes,17,opt,name=frame,proto3" json:"frame,omitempty"`
+	Frame []byte `protobuf:"bytes,17,opt,name=frame,proto3" json:"frame,omitempty"`
+	// The delivery limit of the group. ackproxy 0.11.0 and earlier send none: assume 5 then, as the SDKs do.
+	DeliveryLimit *DeliveryLimit `protobuf:"bytes,18,opt,name=delivery_limit,json=deliveryLimit,proto3" json:"delivery_limit,omitempty"`
+	// Only in Decide, and only with needs_frame: what the member holds in the request's partitions.
+	Held          []*Held `protobuf:"bytes,19,rep,name=held,proto3" json:"held,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1544,6 +1732,90 @@ func (x *Request) GetFrame() []byte {
 	return nil
 }
 
+func (x *Request) GetDeliveryLimit() *DeliveryLimit {
+	if x != nil {
+		return x.DeliveryLimit
+	}
+	return nil
+}
+
+func (x *Request) GetHeld() []*Held {
+	if x != nil {
+		return x.Held
+	}
+	return nil
+}
+
+// Held has the known deliveries from one partition to a member, also of offsets that its request does not acknowledge.
+type Held struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	TopicId   []byte                 `protobuf:"bytes,1,opt,name=topic_id,json=topicId,proto3" json:"topic_id,omitempty"`
+	Partition int32                  `protobuf:"varint,2,opt,name=partition,proto3" json:"partition,omitempty"`
+	Acquired  []*Acquisition         `protobuf:"bytes,3,rep,name=acquired,proto3" json:"acquired,omitempty"`
+	// Offsets whose Renew a policy has changed, so that their delivery has ended without the member's knowledge.
+	Settled       []*Piece `protobuf:"bytes,4,rep,name=settled,proto3" json:"settled,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Held) Reset() {
+	*x = Held{}
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Held) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Held) ProtoMessage() {}
+
+func (x *Held) ProtoReflect() protoreflect.Message {
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Held.ProtoReflect.Descriptor instead.
+func (*Held) Descriptor() ([]byte, []int) {
+	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *Held) GetTopicId() []byte {
+	if x != nil {
+		return x.TopicId
+	}
+	return nil
+}
+
+func (x *Held) GetPartition() int32 {
+	if x != nil {
+		return x.Partition
+	}
+	return 0
+}
+
+func (x *Held) GetAcquired() []*Acquisition {
+	if x != nil {
+		return x.Acquired
+	}
+	return nil
+}
+
+func (x *Held) GetSettled() []*Piece {
+	if x != nil {
+		return x.Settled
+	}
+	return nil
+}
+
 // Connection describes the connection of a client. It does not change.
 type Connection struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1559,14 +1831,16 @@ type Connection struct {
 	Upstream string                 `protobuf:"bytes,5,opt,name=upstream,proto3" json:"upstream,omitempty"`
 	Opened   *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=opened,proto3" json:"opened,omitempty"`
 	// Address of the load balancer that has named the client in a PROXY protocol header; empty without one.
-	LoadBalancer  string `protobuf:"bytes,7,opt,name=load_balancer,json=loadBalancer,proto3" json:"load_balancer,omitempty"`
+	LoadBalancer string `protobuf:"bytes,7,opt,name=load_balancer,json=loadBalancer,proto3" json:"load_balancer,omitempty"`
+	// Name from the certificate of the client, as in "User:alice"; empty without one. Only ackproxy has checked it.
+	Certificate   string `protobuf:"bytes,8,opt,name=certificate,proto3" json:"certificate,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Connection) Reset() {
 	*x = Connection{}
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[13]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1578,7 +1852,7 @@ func (x *Connection) String() string {
 func (*Connection) ProtoMessage() {}
 
 func (x *Connection) ProtoReflect() protoreflect.Message {
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[13]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1591,7 +1865,7 @@ func (x *Connection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Connection.ProtoReflect.Descriptor instead.
 func (*Connection) Descriptor() ([]byte, []int) {
-	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{13}
+	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Connection) GetId() string {
@@ -1643,6 +1917,13 @@ func (x *Connection) GetLoadBalancer() string {
 	return ""
 }
 
+func (x *Connection) GetCertificate() string {
+	if x != nil {
+		return x.Certificate
+	}
+	return ""
+}
+
 // Principal is the identity of the client.
 type Principal struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1660,7 +1941,7 @@ type Principal struct {
 
 func (x *Principal) Reset() {
 	*x = Principal{}
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[14]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1672,7 +1953,7 @@ func (x *Principal) String() string {
 func (*Principal) ProtoMessage() {}
 
 func (x *Principal) ProtoReflect() protoreflect.Message {
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[14]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1685,7 +1966,7 @@ func (x *Principal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Principal.ProtoReflect.Descriptor instead.
 func (*Principal) Descriptor() ([]byte, []int) {
-	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{14}
+	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Principal) GetName() string {
@@ -1731,7 +2012,7 @@ type Problem struct {
 
 func (x *Problem) Reset() {
 	*x = Problem{}
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[15]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1743,7 +2024,7 @@ func (x *Problem) String() string {
 func (*Problem) ProtoMessage() {}
 
 func (x *Problem) ProtoReflect() protoreflect.Message {
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[15]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1756,7 +2037,7 @@ func (x *Problem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Problem.ProtoReflect.Descriptor instead.
 func (*Problem) Descriptor() ([]byte, []int) {
-	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{15}
+	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Problem) GetReason() string {
@@ -1802,7 +2083,7 @@ type Partition struct {
 
 func (x *Partition) Reset() {
 	*x = Partition{}
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[16]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1814,7 +2095,7 @@ func (x *Partition) String() string {
 func (*Partition) ProtoMessage() {}
 
 func (x *Partition) ProtoReflect() protoreflect.Message {
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[16]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1827,7 +2108,7 @@ func (x *Partition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Partition.ProtoReflect.Descriptor instead.
 func (*Partition) Descriptor() ([]byte, []int) {
-	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{16}
+	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Partition) GetTopicId() []byte {
@@ -1892,14 +2173,18 @@ type Acquisition struct {
 	LockLeft *durationpb.Duration `protobuf:"bytes,5,opt,name=lock_left,json=lockLeft,proto3" json:"lock_left,omitempty"`
 	// Type of an earlier acknowledgement of these offsets that the broker has refused or not answered yet; 0 if there is
 	// none.
-	Forwarded     AcknowledgeType `protobuf:"varint,6,opt,name=forwarded,proto3,enum=ackproxy.policy.v1.AcknowledgeType" json:"forwarded,omitempty"`
+	Forwarded AcknowledgeType `protobuf:"varint,6,opt,name=forwarded,proto3,enum=ackproxy.policy.v1.AcknowledgeType" json:"forwarded,omitempty"`
+	// Time from acquired until the lock can expire; absent if unknown. Unlike lock_left, it stays true in a queue.
+	Lock *durationpb.Duration `protobuf:"bytes,7,opt,name=lock,proto3" json:"lock,omitempty"`
+	// Each offset is known to have a record.
+	Dense         bool `protobuf:"varint,8,opt,name=dense,proto3" json:"dense,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Acquisition) Reset() {
 	*x = Acquisition{}
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[17]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1911,7 +2196,7 @@ func (x *Acquisition) String() string {
 func (*Acquisition) ProtoMessage() {}
 
 func (x *Acquisition) ProtoReflect() protoreflect.Message {
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[17]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1924,7 +2209,7 @@ func (x *Acquisition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Acquisition.ProtoReflect.Descriptor instead.
 func (*Acquisition) Descriptor() ([]byte, []int) {
-	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{17}
+	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Acquisition) GetFirst() int64 {
@@ -1969,6 +2254,20 @@ func (x *Acquisition) GetForwarded() AcknowledgeType {
 	return AcknowledgeType_ACKNOWLEDGE_TYPE_GAP_UNSPECIFIED
 }
 
+func (x *Acquisition) GetLock() *durationpb.Duration {
+	if x != nil {
+		return x.Lock
+	}
+	return nil
+}
+
+func (x *Acquisition) GetDense() bool {
+	if x != nil {
+		return x.Dense
+	}
+	return false
+}
+
 // Range is a range of offsets with one type of acknowledgement.
 type Range struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1981,7 +2280,7 @@ type Range struct {
 
 func (x *Range) Reset() {
 	*x = Range{}
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[18]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1993,7 +2292,7 @@ func (x *Range) String() string {
 func (*Range) ProtoMessage() {}
 
 func (x *Range) ProtoReflect() protoreflect.Message {
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[18]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2006,7 +2305,7 @@ func (x *Range) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Range.ProtoReflect.Descriptor instead.
 func (*Range) Descriptor() ([]byte, []int) {
-	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{18}
+	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Range) GetFirst() int64 {
@@ -2057,7 +2356,7 @@ type Verdict struct {
 
 func (x *Verdict) Reset() {
 	*x = Verdict{}
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[19]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2069,7 +2368,7 @@ func (x *Verdict) String() string {
 func (*Verdict) ProtoMessage() {}
 
 func (x *Verdict) ProtoReflect() protoreflect.Message {
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[19]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2082,7 +2381,7 @@ func (x *Verdict) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Verdict.ProtoReflect.Descriptor instead.
 func (*Verdict) Descriptor() ([]byte, []int) {
-	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{19}
+	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Verdict) GetEdits() []*Edit {
@@ -2187,7 +2486,7 @@ type DryRun struct {
 
 func (x *DryRun) Reset() {
 	*x = DryRun{}
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[20]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2199,7 +2498,7 @@ func (x *DryRun) String() string {
 func (*DryRun) ProtoMessage() {}
 
 func (x *DryRun) ProtoReflect() protoreflect.Message {
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[20]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2212,7 +2511,7 @@ func (x *DryRun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DryRun.ProtoReflect.Descriptor instead.
 func (*DryRun) Descriptor() ([]byte, []int) {
-	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{20}
+	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *DryRun) GetTopicId() []byte {
@@ -2316,7 +2615,7 @@ type DeadLetter struct {
 
 func (x *DeadLetter) Reset() {
 	*x = DeadLetter{}
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[21]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2328,7 +2627,7 @@ func (x *DeadLetter) String() string {
 func (*DeadLetter) ProtoMessage() {}
 
 func (x *DeadLetter) ProtoReflect() protoreflect.Message {
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[21]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2341,7 +2640,7 @@ func (x *DeadLetter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadLetter.ProtoReflect.Descriptor instead.
 func (*DeadLetter) Descriptor() ([]byte, []int) {
-	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{21}
+	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *DeadLetter) GetTopicId() []byte {
@@ -2432,7 +2731,7 @@ type Edit struct {
 
 func (x *Edit) Reset() {
 	*x = Edit{}
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[22]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2444,7 +2743,7 @@ func (x *Edit) String() string {
 func (*Edit) ProtoMessage() {}
 
 func (x *Edit) ProtoReflect() protoreflect.Message {
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[22]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2457,7 +2756,7 @@ func (x *Edit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Edit.ProtoReflect.Descriptor instead.
 func (*Edit) Descriptor() ([]byte, []int) {
-	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{22}
+	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Edit) GetTopicId() []byte {
@@ -2563,7 +2862,7 @@ type Withhold struct {
 
 func (x *Withhold) Reset() {
 	*x = Withhold{}
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[23]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2575,7 +2874,7 @@ func (x *Withhold) String() string {
 func (*Withhold) ProtoMessage() {}
 
 func (x *Withhold) ProtoReflect() protoreflect.Message {
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[23]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2588,7 +2887,7 @@ func (x *Withhold) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Withhold.ProtoReflect.Descriptor instead.
 func (*Withhold) Descriptor() ([]byte, []int) {
-	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{23}
+	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Withhold) GetErrorCode() int32 {
@@ -2614,7 +2913,7 @@ type ReplyEdit struct {
 
 func (x *ReplyEdit) Reset() {
 	*x = ReplyEdit{}
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[24]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2626,7 +2925,7 @@ func (x *ReplyEdit) String() string {
 func (*ReplyEdit) ProtoMessage() {}
 
 func (x *ReplyEdit) ProtoReflect() protoreflect.Message {
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[24]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2639,7 +2938,7 @@ func (x *ReplyEdit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplyEdit.ProtoReflect.Descriptor instead.
 func (*ReplyEdit) Descriptor() ([]byte, []int) {
-	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{24}
+	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ReplyEdit) GetTopLevel() bool {
@@ -2683,17 +2982,22 @@ type Outcome struct {
 	Kind    OutcomeKind            `protobuf:"varint,1,opt,name=kind,proto3,enum=ackproxy.policy.v1.OutcomeKind" json:"kind,omitempty"`
 	Request *Request               `protobuf:"bytes,2,opt,name=request,proto3" json:"request,omitempty"`
 	Reply   *Reply                 `protobuf:"bytes,3,opt,name=reply,proto3" json:"reply,omitempty"`
-	// What the policies decided; absent if no policy decides.
+	// What the policies decided; absent if no policy decides. With needs_frame, a request in an API version above 2
+	// always has one. If no policy has decided, it changes nothing, and has a single step without a name.
 	Decision *Decision `protobuf:"bytes,4,opt,name=decision,proto3" json:"decision,omitempty"`
 	// Why a connection could not be read, for OUTCOME_KIND_COVERAGE_GAP.
-	Note          string `protobuf:"bytes,5,opt,name=note,proto3" json:"note,omitempty"`
+	Note string `protobuf:"bytes,5,opt,name=note,proto3" json:"note,omitempty"`
+	// For OUTCOME_KIND_DELIVERY, which has no request and no reply.
+	Delivery *Delivery `protobuf:"bytes,6,opt,name=delivery,proto3" json:"delivery,omitempty"`
+	// For OUTCOME_KIND_LAPSE, which has no request and no reply.
+	Lapse         *Lapse `protobuf:"bytes,7,opt,name=lapse,proto3" json:"lapse,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Outcome) Reset() {
 	*x = Outcome{}
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[25]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2705,7 +3009,7 @@ func (x *Outcome) String() string {
 func (*Outcome) ProtoMessage() {}
 
 func (x *Outcome) ProtoReflect() protoreflect.Message {
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[25]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2718,7 +3022,7 @@ func (x *Outcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outcome.ProtoReflect.Descriptor instead.
 func (*Outcome) Descriptor() ([]byte, []int) {
-	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{25}
+	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Outcome) GetKind() OutcomeKind {
@@ -2756,6 +3060,284 @@ func (x *Outcome) GetNote() string {
 	return ""
 }
 
+func (x *Outcome) GetDelivery() *Delivery {
+	if x != nil {
+		return x.Delivery
+	}
+	return nil
+}
+
+func (x *Outcome) GetLapse() *Lapse {
+	if x != nil {
+		return x.Lapse
+	}
+	return nil
+}
+
+// DeliveryLimit is the number of deliveries after which the broker archives a record. It is what ackproxy knows when it
+// sends the message: no message waits for the brokers.
+type DeliveryLimit struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Count         int32                  `protobuf:"varint,1,opt,name=count,proto3" json:"count,omitempty"`
+	Source        LimitSource            `protobuf:"varint,2,opt,name=source,proto3,enum=ackproxy.policy.v1.LimitSource" json:"source,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DeliveryLimit) Reset() {
+	*x = DeliveryLimit{}
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[27]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeliveryLimit) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeliveryLimit) ProtoMessage() {}
+
+func (x *DeliveryLimit) ProtoReflect() protoreflect.Message {
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[27]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeliveryLimit.ProtoReflect.Descriptor instead.
+func (*DeliveryLimit) Descriptor() ([]byte, []int) {
+	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{27}
+}
+
+func (x *DeliveryLimit) GetCount() int32 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+func (x *DeliveryLimit) GetSource() LimitSource {
+	if x != nil {
+		return x.Source
+	}
+	return LimitSource_LIMIT_SOURCE_UNSPECIFIED
+}
+
+// Delivery has the offsets of one partition that a broker has delivered to a member.
+type Delivery struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The client and its membership, as in Request.
+	Connection *Connection `protobuf:"bytes,1,opt,name=connection,proto3" json:"connection,omitempty"`
+	Principal  *Principal  `protobuf:"bytes,2,opt,name=principal,proto3" json:"principal,omitempty"`
+	Software   string      `protobuf:"bytes,3,opt,name=software,proto3" json:"software,omitempty"`
+	ClientId   string      `protobuf:"bytes,4,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
+	GroupId    string      `protobuf:"bytes,5,opt,name=group_id,json=groupId,proto3" json:"group_id,omitempty"`
+	MemberId   string      `protobuf:"bytes,6,opt,name=member_id,json=memberId,proto3" json:"member_id,omitempty"`
+	// 16 bytes.
+	TopicId []byte `protobuf:"bytes,7,opt,name=topic_id,json=topicId,proto3" json:"topic_id,omitempty"`
+	// Empty if the name is not known.
+	Topic     string         `protobuf:"bytes,8,opt,name=topic,proto3" json:"topic,omitempty"`
+	Partition int32          `protobuf:"varint,9,opt,name=partition,proto3" json:"partition,omitempty"`
+	Acquired  []*Acquisition `protobuf:"bytes,10,rep,name=acquired,proto3" json:"acquired,omitempty"`
+	// Offsets that are known to be transaction markers. Empty in a Lapse.
+	Markers []int64 `protobuf:"varint,11,rep,packed,name=markers,proto3" json:"markers,omitempty"`
+	// Delays that a quota has put on the connection since its last delivery.
+	Throttle *durationpb.Duration `protobuf:"bytes,12,opt,name=throttle,proto3" json:"throttle,omitempty"`
+	// The delivery limit of the group.
+	DeliveryLimit *DeliveryLimit `protobuf:"bytes,13,opt,name=delivery_limit,json=deliveryLimit,proto3" json:"delivery_limit,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Delivery) Reset() {
+	*x = Delivery{}
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[28]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Delivery) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Delivery) ProtoMessage() {}
+
+func (x *Delivery) ProtoReflect() protoreflect.Message {
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[28]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Delivery.ProtoReflect.Descriptor instead.
+func (*Delivery) Descriptor() ([]byte, []int) {
+	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{28}
+}
+
+func (x *Delivery) GetConnection() *Connection {
+	if x != nil {
+		return x.Connection
+	}
+	return nil
+}
+
+func (x *Delivery) GetPrincipal() *Principal {
+	if x != nil {
+		return x.Principal
+	}
+	return nil
+}
+
+func (x *Delivery) GetSoftware() string {
+	if x != nil {
+		return x.Software
+	}
+	return ""
+}
+
+func (x *Delivery) GetClientId() string {
+	if x != nil {
+		return x.ClientId
+	}
+	return ""
+}
+
+func (x *Delivery) GetGroupId() string {
+	if x != nil {
+		return x.GroupId
+	}
+	return ""
+}
+
+func (x *Delivery) GetMemberId() string {
+	if x != nil {
+		return x.MemberId
+	}
+	return ""
+}
+
+func (x *Delivery) GetTopicId() []byte {
+	if x != nil {
+		return x.TopicId
+	}
+	return nil
+}
+
+func (x *Delivery) GetTopic() string {
+	if x != nil {
+		return x.Topic
+	}
+	return ""
+}
+
+func (x *Delivery) GetPartition() int32 {
+	if x != nil {
+		return x.Partition
+	}
+	return 0
+}
+
+func (x *Delivery) GetAcquired() []*Acquisition {
+	if x != nil {
+		return x.Acquired
+	}
+	return nil
+}
+
+func (x *Delivery) GetMarkers() []int64 {
+	if x != nil {
+		return x.Markers
+	}
+	return nil
+}
+
+func (x *Delivery) GetThrottle() *durationpb.Duration {
+	if x != nil {
+		return x.Throttle
+	}
+	return nil
+}
+
+func (x *Delivery) GetDeliveryLimit() *DeliveryLimit {
+	if x != nil {
+		return x.DeliveryLimit
+	}
+	return nil
+}
+
+// Lapse is the end of a delivery without an acknowledgement. Brokers do not announce it, so ackproxy infers it.
+type Lapse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// It has only the offsets that the member still held.
+	Delivery *Delivery   `protobuf:"bytes,1,opt,name=delivery,proto3" json:"delivery,omitempty"`
+	Reason   LapseReason `protobuf:"varint,2,opt,name=reason,proto3,enum=ackproxy.policy.v1.LapseReason" json:"reason,omitempty"`
+	// When ackproxy noticed the lapse.
+	Noticed       *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=noticed,proto3" json:"noticed,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Lapse) Reset() {
+	*x = Lapse{}
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[29]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Lapse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Lapse) ProtoMessage() {}
+
+func (x *Lapse) ProtoReflect() protoreflect.Message {
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[29]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Lapse.ProtoReflect.Descriptor instead.
+func (*Lapse) Descriptor() ([]byte, []int) {
+	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{29}
+}
+
+func (x *Lapse) GetDelivery() *Delivery {
+	if x != nil {
+		return x.Delivery
+	}
+	return nil
+}
+
+func (x *Lapse) GetReason() LapseReason {
+	if x != nil {
+		return x.Reason
+	}
+	return LapseReason_LAPSE_REASON_UNSPECIFIED
+}
+
+func (x *Lapse) GetNoticed() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Noticed
+	}
+	return nil
+}
+
 // Reply has the parts of the broker's answer that concern acknowledgements, before the edits of policies.
 type Reply struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2774,7 +3356,7 @@ type Reply struct {
 
 func (x *Reply) Reset() {
 	*x = Reply{}
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[26]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2786,7 +3368,7 @@ func (x *Reply) String() string {
 func (*Reply) ProtoMessage() {}
 
 func (x *Reply) ProtoReflect() protoreflect.Message {
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[26]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2799,7 +3381,7 @@ func (x *Reply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reply.ProtoReflect.Descriptor instead.
 func (*Reply) Descriptor() ([]byte, []int) {
-	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{26}
+	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Reply) GetState() ReplyState {
@@ -2857,7 +3439,7 @@ type PartitionResult struct {
 
 func (x *PartitionResult) Reset() {
 	*x = PartitionResult{}
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[27]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2869,7 +3451,7 @@ func (x *PartitionResult) String() string {
 func (*PartitionResult) ProtoMessage() {}
 
 func (x *PartitionResult) ProtoReflect() protoreflect.Message {
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[27]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2882,7 +3464,7 @@ func (x *PartitionResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionResult.ProtoReflect.Descriptor instead.
 func (*PartitionResult) Descriptor() ([]byte, []int) {
-	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{27}
+	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *PartitionResult) GetTopicId() []byte {
@@ -2937,7 +3519,7 @@ type Decision struct {
 
 func (x *Decision) Reset() {
 	*x = Decision{}
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[28]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2949,7 +3531,7 @@ func (x *Decision) String() string {
 func (*Decision) ProtoMessage() {}
 
 func (x *Decision) ProtoReflect() protoreflect.Message {
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[28]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2962,7 +3544,7 @@ func (x *Decision) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Decision.ProtoReflect.Descriptor instead.
 func (*Decision) Descriptor() ([]byte, []int) {
-	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{28}
+	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Decision) GetPartitions() []*DecidedPartition {
@@ -3051,7 +3633,7 @@ type DecidedPartition struct {
 
 func (x *DecidedPartition) Reset() {
 	*x = DecidedPartition{}
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[29]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3063,7 +3645,7 @@ func (x *DecidedPartition) String() string {
 func (*DecidedPartition) ProtoMessage() {}
 
 func (x *DecidedPartition) ProtoReflect() protoreflect.Message {
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[29]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3076,7 +3658,7 @@ func (x *DecidedPartition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DecidedPartition.ProtoReflect.Descriptor instead.
 func (*DecidedPartition) Descriptor() ([]byte, []int) {
-	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{29}
+	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *DecidedPartition) GetTopicId() []byte {
@@ -3137,7 +3719,7 @@ type Piece struct {
 
 func (x *Piece) Reset() {
 	*x = Piece{}
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[30]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3149,7 +3731,7 @@ func (x *Piece) String() string {
 func (*Piece) ProtoMessage() {}
 
 func (x *Piece) ProtoReflect() protoreflect.Message {
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[30]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3162,7 +3744,7 @@ func (x *Piece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Piece.ProtoReflect.Descriptor instead.
 func (*Piece) Descriptor() ([]byte, []int) {
-	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{30}
+	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Piece) GetFirst() int64 {
@@ -3254,7 +3836,7 @@ type Step struct {
 
 func (x *Step) Reset() {
 	*x = Step{}
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[31]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3266,7 +3848,7 @@ func (x *Step) String() string {
 func (*Step) ProtoMessage() {}
 
 func (x *Step) ProtoReflect() protoreflect.Message {
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[31]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3279,7 +3861,7 @@ func (x *Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Step.ProtoReflect.Descriptor instead.
 func (*Step) Descriptor() ([]byte, []int) {
-	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{31}
+	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Step) GetPolicy() string {
@@ -3348,7 +3930,7 @@ type EndpointsRequest struct {
 
 func (x *EndpointsRequest) Reset() {
 	*x = EndpointsRequest{}
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[32]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3360,7 +3942,7 @@ func (x *EndpointsRequest) String() string {
 func (*EndpointsRequest) ProtoMessage() {}
 
 func (x *EndpointsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[32]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3373,7 +3955,7 @@ func (x *EndpointsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndpointsRequest.ProtoReflect.Descriptor instead.
 func (*EndpointsRequest) Descriptor() ([]byte, []int) {
-	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{32}
+	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *EndpointsRequest) GetConnection() *Connection {
@@ -3426,7 +4008,7 @@ type Node struct {
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[33]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3438,7 +4020,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[33]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3451,7 +4033,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{33}
+	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Node) GetId() int32 {
@@ -3497,7 +4079,7 @@ type EndpointsResponse struct {
 
 func (x *EndpointsResponse) Reset() {
 	*x = EndpointsResponse{}
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[34]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3509,7 +4091,7 @@ func (x *EndpointsResponse) String() string {
 func (*EndpointsResponse) ProtoMessage() {}
 
 func (x *EndpointsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[34]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3522,7 +4104,7 @@ func (x *EndpointsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndpointsResponse.ProtoReflect.Descriptor instead.
 func (*EndpointsResponse) Descriptor() ([]byte, []int) {
-	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{34}
+	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *EndpointsResponse) GetNodes() []*NodeEndpoint {
@@ -3559,7 +4141,7 @@ type NodeEndpoint struct {
 
 func (x *NodeEndpoint) Reset() {
 	*x = NodeEndpoint{}
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[35]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3571,7 +4153,7 @@ func (x *NodeEndpoint) String() string {
 func (*NodeEndpoint) ProtoMessage() {}
 
 func (x *NodeEndpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[35]
+	mi := &file_ackproxy_policy_v1_policy_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3584,7 +4166,7 @@ func (x *NodeEndpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeEndpoint.ProtoReflect.Descriptor instead.
 func (*NodeEndpoint) Descriptor() ([]byte, []int) {
-	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{35}
+	return file_ackproxy_policy_v1_policy_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *NodeEndpoint) GetId() int32 {
@@ -3612,11 +4194,12 @@ var File_ackproxy_policy_v1_policy_proto protoreflect.FileDescriptor
 
 const file_ackproxy_policy_v1_policy_proto_rawDesc = "" +
 	"\n" +
-	"\x1fackproxy/policy/v1/policy.proto\x12\x12ackproxy.policy.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"a\n" +
+	"\x1fackproxy/policy/v1/policy.proto\x12\x12ackproxy.policy.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x8e\x01\n" +
 	"\x10ConfigureRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06config\x18\x02 \x01(\fR\x06config\x12!\n" +
-	"\fhost_version\x18\x03 \x01(\tR\vhostVersion\"\xa9\x02\n" +
+	"\fhost_version\x18\x03 \x01(\tR\vhostVersion\x12+\n" +
+	"\x11offers_deliveries\x18\x04 \x01(\bR\x10offersDeliveries\"\xcd\x03\n" +
 	"\x11ConfigureResponse\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\adecides\x18\x02 \x01(\bR\adecides\x12\x1a\n" +
@@ -3626,7 +4209,11 @@ const file_ackproxy_policy_v1_policy_proto_rawDesc = "" +
 	"needsFrame\x12*\n" +
 	"\x11max_message_bytes\x18\x06 \x01(\x05R\x0fmaxMessageBytes\x12#\n" +
 	"\rneeds_records\x18\a \x01(\bR\fneedsRecords\x12%\n" +
-	"\x0emaps_endpoints\x18\b \x01(\bR\rmapsEndpoints\"\xca\x01\n" +
+	"\x0emaps_endpoints\x18\b \x01(\bR\rmapsEndpoints\x12/\n" +
+	"\x13observes_deliveries\x18\t \x01(\bR\x12observesDeliveries\x12'\n" +
+	"\x0fobserves_lapses\x18\n" +
+	" \x01(\bR\x0eobservesLapses\x12H\n" +
+	"\rdecides_types\x18\v \x03(\x0e2#.ackproxy.policy.v1.AcknowledgeTypeR\fdecidesTypes\"\xca\x01\n" +
 	"\rDecideRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x125\n" +
 	"\arequest\x18\x02 \x01(\v2\x1b.ackproxy.policy.v1.RequestR\arequest\x126\n" +
@@ -3662,9 +4249,10 @@ const file_ackproxy_policy_v1_policy_proto_rawDesc = "" +
 	"\averdict\x18\x02 \x01(\v2\x1b.ackproxy.policy.v1.VerdictH\x00R\averdict\x12\x16\n" +
 	"\x05error\x18\x03 \x01(\tH\x00R\x05error\x12=\n" +
 	"\arecords\x18\x04 \x01(\v2!.ackproxy.policy.v1.RecordsWantedH\x00R\arecordsB\b\n" +
-	"\x06result\"H\n" +
+	"\x06result\"k\n" +
 	"\rRecordsWanted\x127\n" +
-	"\x06ranges\x18\x01 \x03(\v2\x1f.ackproxy.policy.v1.OffsetRangeR\x06ranges\"p\n" +
+	"\x06ranges\x18\x01 \x03(\v2\x1f.ackproxy.policy.v1.OffsetRangeR\x06ranges\x12!\n" +
+	"\fenough_bytes\x18\x02 \x01(\x05R\venoughBytes\"p\n" +
 	"\vOffsetRange\x12\x19\n" +
 	"\btopic_id\x18\x01 \x01(\fR\atopicId\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\x05R\tpartition\x12\x14\n" +
@@ -3675,7 +4263,7 @@ const file_ackproxy_policy_v1_policy_proto_rawDesc = "" +
 	"\adropped\x18\x02 \x01(\x04R\adropped\"?\n" +
 	"\x0fObserveResponse\x12\x14\n" +
 	"\x05taken\x18\x01 \x01(\x04R\x05taken\x12\x16\n" +
-	"\x06failed\x18\x02 \x01(\x04R\x06failed\"\x87\x06\n" +
+	"\x06failed\x18\x02 \x01(\x04R\x06failed\"\xff\x06\n" +
 	"\aRequest\x12>\n" +
 	"\n" +
 	"connection\x18\x01 \x01(\v2\x1e.ackproxy.policy.v1.ConnectionR\n" +
@@ -3699,12 +4287,19 @@ const file_ackproxy_policy_v1_policy_proto_rawDesc = "" +
 	"partitions\x18\x0f \x03(\v2\x1d.ackproxy.policy.v1.PartitionR\n" +
 	"partitions\x126\n" +
 	"\breceived\x18\x10 \x01(\v2\x1a.google.protobuf.TimestampR\breceived\x12\x14\n" +
-	"\x05frame\x18\x11 \x01(\fR\x05frameB\f\n" +
+	"\x05frame\x18\x11 \x01(\fR\x05frame\x12H\n" +
+	"\x0edelivery_limit\x18\x12 \x01(\v2!.ackproxy.policy.v1.DeliveryLimitR\rdeliveryLimit\x12,\n" +
+	"\x04held\x18\x13 \x03(\v2\x18.ackproxy.policy.v1.HeldR\x04heldB\f\n" +
 	"\n" +
 	"_client_idB\v\n" +
 	"\t_group_idB\f\n" +
 	"\n" +
-	"_member_id\"\xe2\x01\n" +
+	"_member_id\"\xb1\x01\n" +
+	"\x04Held\x12\x19\n" +
+	"\btopic_id\x18\x01 \x01(\fR\atopicId\x12\x1c\n" +
+	"\tpartition\x18\x02 \x01(\x05R\tpartition\x12;\n" +
+	"\bacquired\x18\x03 \x03(\v2\x1f.ackproxy.policy.v1.AcquisitionR\bacquired\x123\n" +
+	"\asettled\x18\x04 \x03(\v2\x19.ackproxy.policy.v1.PieceR\asettled\"\x84\x02\n" +
 	"\n" +
 	"Connection\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1a\n" +
@@ -3713,7 +4308,8 @@ const file_ackproxy_policy_v1_policy_proto_rawDesc = "" +
 	"\x06client\x18\x04 \x01(\tR\x06client\x12\x1a\n" +
 	"\bupstream\x18\x05 \x01(\tR\bupstream\x122\n" +
 	"\x06opened\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\x06opened\x12#\n" +
-	"\rload_balancer\x18\a \x01(\tR\floadBalancer\"n\n" +
+	"\rload_balancer\x18\a \x01(\tR\floadBalancer\x12 \n" +
+	"\vcertificate\x18\b \x01(\tR\vcertificate\"n\n" +
 	"\tPrincipal\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06source\x18\x02 \x01(\tR\x06source\x12\x1f\n" +
@@ -3731,14 +4327,16 @@ const file_ackproxy_policy_v1_policy_proto_rawDesc = "" +
 	"\x06ranges\x18\x04 \x03(\v2\x19.ackproxy.policy.v1.RangeR\x06ranges\x12\x1c\n" +
 	"\tmalformed\x18\x05 \x01(\bR\tmalformed\x12;\n" +
 	"\bacquired\x18\x06 \x03(\v2\x1f.ackproxy.policy.v1.AcquisitionR\bacquired\x123\n" +
-	"\achanged\x18\a \x03(\v2\x19.ackproxy.policy.v1.PieceR\achanged\"\x91\x02\n" +
+	"\achanged\x18\a \x03(\v2\x19.ackproxy.policy.v1.PieceR\achanged\"\xd6\x02\n" +
 	"\vAcquisition\x12\x14\n" +
 	"\x05first\x18\x01 \x01(\x03R\x05first\x12\x12\n" +
 	"\x04last\x18\x02 \x01(\x03R\x04last\x12%\n" +
 	"\x0edelivery_count\x18\x03 \x01(\x05R\rdeliveryCount\x126\n" +
 	"\bacquired\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\bacquired\x126\n" +
 	"\tlock_left\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\blockLeft\x12A\n" +
-	"\tforwarded\x18\x06 \x01(\x0e2#.ackproxy.policy.v1.AcknowledgeTypeR\tforwarded\"j\n" +
+	"\tforwarded\x18\x06 \x01(\x0e2#.ackproxy.policy.v1.AcknowledgeTypeR\tforwarded\x12-\n" +
+	"\x04lock\x18\a \x01(\v2\x19.google.protobuf.DurationR\x04lock\x12\x14\n" +
+	"\x05dense\x18\b \x01(\bR\x05dense\"j\n" +
 	"\x05Range\x12\x14\n" +
 	"\x05first\x18\x01 \x01(\x03R\x05first\x12\x12\n" +
 	"\x04last\x18\x02 \x01(\x03R\x04last\x127\n" +
@@ -3802,13 +4400,39 @@ const file_ackproxy_policy_v1_policy_proto_rawDesc = "" +
 	"\tpartition\x18\x03 \x01(\x05R\tpartition\x12\x1d\n" +
 	"\n" +
 	"error_code\x18\x04 \x01(\x05R\terrorCode\x12\x18\n" +
-	"\amessage\x18\x05 \x01(\tR\amessage\"\xf4\x01\n" +
+	"\amessage\x18\x05 \x01(\tR\amessage\"\xdf\x02\n" +
 	"\aOutcome\x123\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x1f.ackproxy.policy.v1.OutcomeKindR\x04kind\x125\n" +
 	"\arequest\x18\x02 \x01(\v2\x1b.ackproxy.policy.v1.RequestR\arequest\x12/\n" +
 	"\x05reply\x18\x03 \x01(\v2\x19.ackproxy.policy.v1.ReplyR\x05reply\x128\n" +
 	"\bdecision\x18\x04 \x01(\v2\x1c.ackproxy.policy.v1.DecisionR\bdecision\x12\x12\n" +
-	"\x04note\x18\x05 \x01(\tR\x04note\"\x9f\x02\n" +
+	"\x04note\x18\x05 \x01(\tR\x04note\x128\n" +
+	"\bdelivery\x18\x06 \x01(\v2\x1c.ackproxy.policy.v1.DeliveryR\bdelivery\x12/\n" +
+	"\x05lapse\x18\a \x01(\v2\x19.ackproxy.policy.v1.LapseR\x05lapse\"^\n" +
+	"\rDeliveryLimit\x12\x14\n" +
+	"\x05count\x18\x01 \x01(\x05R\x05count\x127\n" +
+	"\x06source\x18\x02 \x01(\x0e2\x1f.ackproxy.policy.v1.LimitSourceR\x06source\"\x9f\x04\n" +
+	"\bDelivery\x12>\n" +
+	"\n" +
+	"connection\x18\x01 \x01(\v2\x1e.ackproxy.policy.v1.ConnectionR\n" +
+	"connection\x12;\n" +
+	"\tprincipal\x18\x02 \x01(\v2\x1d.ackproxy.policy.v1.PrincipalR\tprincipal\x12\x1a\n" +
+	"\bsoftware\x18\x03 \x01(\tR\bsoftware\x12\x1b\n" +
+	"\tclient_id\x18\x04 \x01(\tR\bclientId\x12\x19\n" +
+	"\bgroup_id\x18\x05 \x01(\tR\agroupId\x12\x1b\n" +
+	"\tmember_id\x18\x06 \x01(\tR\bmemberId\x12\x19\n" +
+	"\btopic_id\x18\a \x01(\fR\atopicId\x12\x14\n" +
+	"\x05topic\x18\b \x01(\tR\x05topic\x12\x1c\n" +
+	"\tpartition\x18\t \x01(\x05R\tpartition\x12;\n" +
+	"\bacquired\x18\n" +
+	" \x03(\v2\x1f.ackproxy.policy.v1.AcquisitionR\bacquired\x12\x18\n" +
+	"\amarkers\x18\v \x03(\x03R\amarkers\x125\n" +
+	"\bthrottle\x18\f \x01(\v2\x19.google.protobuf.DurationR\bthrottle\x12H\n" +
+	"\x0edelivery_limit\x18\r \x01(\v2!.ackproxy.policy.v1.DeliveryLimitR\rdeliveryLimit\"\xb0\x01\n" +
+	"\x05Lapse\x128\n" +
+	"\bdelivery\x18\x01 \x01(\v2\x1c.ackproxy.policy.v1.DeliveryR\bdelivery\x127\n" +
+	"\x06reason\x18\x02 \x01(\x0e2\x1f.ackproxy.policy.v1.LapseReasonR\x06reason\x124\n" +
+	"\anoticed\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\anoticed\"\x9f\x02\n" +
 	"\x05Reply\x124\n" +
 	"\x05state\x18\x01 \x01(\x0e2\x1e.ackproxy.policy.v1.ReplyStateR\x05state\x12/\n" +
 	"\x05after\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x05after\x12\x1d\n" +
@@ -3919,13 +4543,29 @@ const file_ackproxy_policy_v1_policy_proto_rawDesc = "" +
 	"\fCLOSE_BEFORE\x10\x01\x12\x0f\n" +
 	"\vCLOSE_AFTER\x10\x02\x12\x11\n" +
 	"\rCLOSE_REPLIED\x10\x03\x12\x13\n" +
-	"\x0fCLOSE_TRUNCATED\x10\x04*\xaa\x01\n" +
+	"\x0fCLOSE_TRUNCATED\x10\x04*{\n" +
+	"\vLimitSource\x12\x1c\n" +
+	"\x18LIMIT_SOURCE_UNSPECIFIED\x10\x00\x12\x17\n" +
+	"\x13LIMIT_SOURCE_BROKER\x10\x01\x12\x1b\n" +
+	"\x17LIMIT_SOURCE_CONFIGURED\x10\x02\x12\x18\n" +
+	"\x14LIMIT_SOURCE_ASSUMED\x10\x03*\x8e\x02\n" +
+	"\vLapseReason\x12\x1c\n" +
+	"\x18LAPSE_REASON_UNSPECIFIED\x10\x00\x12\x1d\n" +
+	"\x19LAPSE_REASON_LOCK_EXPIRED\x10\x01\x12\x1f\n" +
+	"\x1bLAPSE_REASON_SESSION_CLOSED\x10\x02\x12\"\n" +
+	"\x1eLAPSE_REASON_CONNECTION_CLOSED\x10\x03\x12\x1e\n" +
+	"\x1aLAPSE_REASON_PROXY_STOPPED\x10\x04\x12\x1c\n" +
+	"\x18LAPSE_REASON_REDELIVERED\x10\x05\x12\x1e\n" +
+	"\x1aLAPSE_REASON_BROKER_CLOSED\x10\x06\x12\x1f\n" +
+	"\x1bLAPSE_REASON_LEADER_CHANGED\x10\a*\xdd\x01\n" +
 	"\vOutcomeKind\x12\x1c\n" +
 	"\x18OUTCOME_KIND_UNSPECIFIED\x10\x00\x12 \n" +
 	"\x1cOUTCOME_KIND_ACKNOWLEDGEMENT\x10\x01\x12\x1c\n" +
 	"\x18OUTCOME_KIND_UNDECODABLE\x10\x02\x12\x1e\n" +
 	"\x1aOUTCOME_KIND_ADMIN_REQUEST\x10\x03\x12\x1d\n" +
-	"\x19OUTCOME_KIND_COVERAGE_GAP\x10\x04*u\n" +
+	"\x19OUTCOME_KIND_COVERAGE_GAP\x10\x04\x12\x19\n" +
+	"\x15OUTCOME_KIND_DELIVERY\x10\x05\x12\x16\n" +
+	"\x12OUTCOME_KIND_LAPSE\x10\x06*u\n" +
 	"\n" +
 	"ReplyState\x12\x1b\n" +
 	"\x17REPLY_STATE_UNSPECIFIED\x10\x00\x12\x18\n" +
@@ -3954,135 +4594,158 @@ func file_ackproxy_policy_v1_policy_proto_rawDescGZIP() []byte {
 	return file_ackproxy_policy_v1_policy_proto_rawDescData
 }
 
-var file_ackproxy_policy_v1_policy_proto_enumTypes = make([]protoimpl.EnumInfo, 8)
-var file_ackproxy_policy_v1_policy_proto_msgTypes = make([]protoimpl.MessageInfo, 36)
+var file_ackproxy_policy_v1_policy_proto_enumTypes = make([]protoimpl.EnumInfo, 10)
+var file_ackproxy_policy_v1_policy_proto_msgTypes = make([]protoimpl.MessageInfo, 40)
 var file_ackproxy_policy_v1_policy_proto_goTypes = []any{
 	(Carrier)(0),                  // 0: ackproxy.policy.v1.Carrier
 	(Decoding)(0),                 // 1: ackproxy.policy.v1.Decoding
 	(AcknowledgeType)(0),          // 2: ackproxy.policy.v1.AcknowledgeType
 	(Cause)(0),                    // 3: ackproxy.policy.v1.Cause
 	(Close)(0),                    // 4: ackproxy.policy.v1.Close
-	(OutcomeKind)(0),              // 5: ackproxy.policy.v1.OutcomeKind
-	(ReplyState)(0),               // 6: ackproxy.policy.v1.ReplyState
-	(FailureMode)(0),              // 7: ackproxy.policy.v1.FailureMode
-	(*ConfigureRequest)(nil),      // 8: ackproxy.policy.v1.ConfigureRequest
-	(*ConfigureResponse)(nil),     // 9: ackproxy.policy.v1.ConfigureResponse
-	(*DecideRequest)(nil),         // 10: ackproxy.policy.v1.DecideRequest
-	(*RecordsChunk)(nil),          // 11: ackproxy.policy.v1.RecordsChunk
-	(*Records)(nil),               // 12: ackproxy.policy.v1.Records
-	(*Record)(nil),                // 13: ackproxy.policy.v1.Record
-	(*RecordHeader)(nil),          // 14: ackproxy.policy.v1.RecordHeader
-	(*DecideResponse)(nil),        // 15: ackproxy.policy.v1.DecideResponse
-	(*RecordsWanted)(nil),         // 16: ackproxy.policy.v1.RecordsWanted
-	(*OffsetRange)(nil),           // 17: ackproxy.policy.v1.OffsetRange
-	(*ObserveRequest)(nil),        // 18: ackproxy.policy.v1.ObserveRequest
-	(*ObserveResponse)(nil),       // 19: ackproxy.policy.v1.ObserveResponse
-	(*Request)(nil),               // 20: ackproxy.policy.v1.Request
-	(*Connection)(nil),            // 21: ackproxy.policy.v1.Connection
-	(*Principal)(nil),             // 22: ackproxy.policy.v1.Principal
-	(*Problem)(nil),               // 23: ackproxy.policy.v1.Problem
-	(*Partition)(nil),             // 24: ackproxy.policy.v1.Partition
-	(*Acquisition)(nil),           // 25: ackproxy.policy.v1.Acquisition
-	(*Range)(nil),                 // 26: ackproxy.policy.v1.Range
-	(*Verdict)(nil),               // 27: ackproxy.policy.v1.Verdict
-	(*DryRun)(nil),                // 28: ackproxy.policy.v1.DryRun
-	(*DeadLetter)(nil),            // 29: ackproxy.policy.v1.DeadLetter
-	(*Edit)(nil),                  // 30: ackproxy.policy.v1.Edit
-	(*Withhold)(nil),              // 31: ackproxy.policy.v1.Withhold
-	(*ReplyEdit)(nil),             // 32: ackproxy.policy.v1.ReplyEdit
-	(*Outcome)(nil),               // 33: ackproxy.policy.v1.Outcome
-	(*Reply)(nil),                 // 34: ackproxy.policy.v1.Reply
-	(*PartitionResult)(nil),       // 35: ackproxy.policy.v1.PartitionResult
-	(*Decision)(nil),              // 36: ackproxy.policy.v1.Decision
-	(*DecidedPartition)(nil),      // 37: ackproxy.policy.v1.DecidedPartition
-	(*Piece)(nil),                 // 38: ackproxy.policy.v1.Piece
-	(*Step)(nil),                  // 39: ackproxy.policy.v1.Step
-	(*EndpointsRequest)(nil),      // 40: ackproxy.policy.v1.EndpointsRequest
-	(*Node)(nil),                  // 41: ackproxy.policy.v1.Node
-	(*EndpointsResponse)(nil),     // 42: ackproxy.policy.v1.EndpointsResponse
-	(*NodeEndpoint)(nil),          // 43: ackproxy.policy.v1.NodeEndpoint
-	(*durationpb.Duration)(nil),   // 44: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil), // 45: google.protobuf.Timestamp
+	(LimitSource)(0),              // 5: ackproxy.policy.v1.LimitSource
+	(LapseReason)(0),              // 6: ackproxy.policy.v1.LapseReason
+	(OutcomeKind)(0),              // 7: ackproxy.policy.v1.OutcomeKind
+	(ReplyState)(0),               // 8: ackproxy.policy.v1.ReplyState
+	(FailureMode)(0),              // 9: ackproxy.policy.v1.FailureMode
+	(*ConfigureRequest)(nil),      // 10: ackproxy.policy.v1.ConfigureRequest
+	(*ConfigureResponse)(nil),     // 11: ackproxy.policy.v1.ConfigureResponse
+	(*DecideRequest)(nil),         // 12: ackproxy.policy.v1.DecideRequest
+	(*RecordsChunk)(nil),          // 13: ackproxy.policy.v1.RecordsChunk
+	(*Records)(nil),               // 14: ackproxy.policy.v1.Records
+	(*Record)(nil),                // 15: ackproxy.policy.v1.Record
+	(*RecordHeader)(nil),          // 16: ackproxy.policy.v1.RecordHeader
+	(*DecideResponse)(nil),        // 17: ackproxy.policy.v1.DecideResponse
+	(*RecordsWanted)(nil),         // 18: ackproxy.policy.v1.RecordsWanted
+	(*OffsetRange)(nil),           // 19: ackproxy.policy.v1.OffsetRange
+	(*ObserveRequest)(nil),        // 20: ackproxy.policy.v1.ObserveRequest
+	(*ObserveResponse)(nil),       // 21: ackproxy.policy.v1.ObserveResponse
+	(*Request)(nil),               // 22: ackproxy.policy.v1.Request
+	(*Held)(nil),                  // 23: ackproxy.policy.v1.Held
+	(*Connection)(nil),            // 24: ackproxy.policy.v1.Connection
+	(*Principal)(nil),             // 25: ackproxy.policy.v1.Principal
+	(*Problem)(nil),               // 26: ackproxy.policy.v1.Problem
+	(*Partition)(nil),             // 27: ackproxy.policy.v1.Partition
+	(*Acquisition)(nil),           // 28: ackproxy.policy.v1.Acquisition
+	(*Range)(nil),                 // 29: ackproxy.policy.v1.Range
+	(*Verdict)(nil),               // 30: ackproxy.policy.v1.Verdict
+	(*DryRun)(nil),                // 31: ackproxy.policy.v1.DryRun
+	(*DeadLetter)(nil),            // 32: ackproxy.policy.v1.DeadLetter
+	(*Edit)(nil),                  // 33: ackproxy.policy.v1.Edit
+	(*Withhold)(nil),              // 34: ackproxy.policy.v1.Withhold
+	(*ReplyEdit)(nil),             // 35: ackproxy.policy.v1.ReplyEdit
+	(*Outcome)(nil),               // 36: ackproxy.policy.v1.Outcome
+	(*DeliveryLimit)(nil),         // 37: ackproxy.policy.v1.DeliveryLimit
+	(*Delivery)(nil),              // 38: ackproxy.policy.v1.Delivery
+	(*Lapse)(nil),                 // 39: ackproxy.policy.v1.Lapse
+	(*Reply)(nil),                 // 40: ackproxy.policy.v1.Reply
+	(*PartitionResult)(nil),       // 41: ackproxy.policy.v1.PartitionResult
+	(*Decision)(nil),              // 42: ackproxy.policy.v1.Decision
+	(*DecidedPartition)(nil),      // 43: ackproxy.policy.v1.DecidedPartition
+	(*Piece)(nil),                 // 44: ackproxy.policy.v1.Piece
+	(*Step)(nil),                  // 45: ackproxy.policy.v1.Step
+	(*EndpointsRequest)(nil),      // 46: ackproxy.policy.v1.EndpointsRequest
+	(*Node)(nil),                  // 47: ackproxy.policy.v1.Node
+	(*EndpointsResponse)(nil),     // 48: ackproxy.policy.v1.EndpointsResponse
+	(*NodeEndpoint)(nil),          // 49: ackproxy.policy.v1.NodeEndpoint
+	(*durationpb.Duration)(nil),   // 50: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil), // 51: google.protobuf.Timestamp
 }
 var file_ackproxy_policy_v1_policy_proto_depIdxs = []int32{
-	44, // 0: ackproxy.policy.v1.ConfigureResponse.budget:type_name -> google.protobuf.Duration
-	20, // 1: ackproxy.policy.v1.DecideRequest.request:type_name -> ackproxy.policy.v1.Request
-	44, // 2: ackproxy.policy.v1.DecideRequest.time_left:type_name -> google.protobuf.Duration
-	11, // 3: ackproxy.policy.v1.DecideRequest.records:type_name -> ackproxy.policy.v1.RecordsChunk
-	13, // 4: ackproxy.policy.v1.Records.records:type_name -> ackproxy.policy.v1.Record
-	14, // 5: ackproxy.policy.v1.Record.headers:type_name -> ackproxy.policy.v1.RecordHeader
-	27, // 6: ackproxy.policy.v1.DecideResponse.verdict:type_name -> ackproxy.policy.v1.Verdict
-	16, // 7: ackproxy.policy.v1.DecideResponse.records:type_name -> ackproxy.policy.v1.RecordsWanted
-	17, // 8: ackproxy.policy.v1.RecordsWanted.ranges:type_name -> ackproxy.policy.v1.OffsetRange
-	33, // 9: ackproxy.policy.v1.ObserveRequest.outcomes:type_name -> ackproxy.policy.v1.Outcome
-	21, // 10: ackproxy.policy.v1.Request.connection:type_name -> ackproxy.policy.v1.Connection
-	22, // 11: ackproxy.policy.v1.Request.principal:type_name -> ackproxy.policy.v1.Principal
-	0,  // 12: ackproxy.policy.v1.Request.carrier:type_name -> ackproxy.policy.v1.Carrier
-	1,  // 13: ackproxy.policy.v1.Request.decoding:type_name -> ackproxy.policy.v1.Decoding
-	23, // 14: ackproxy.policy.v1.Request.problem:type_name -> ackproxy.policy.v1.Problem
-	24, // 15: ackproxy.policy.v1.Request.partitions:type_name -> ackproxy.policy.v1.Partition
-	45, // 16: ackproxy.policy.v1.Request.received:type_name -> google.protobuf.Timestamp
-	45, // 17: ackproxy.policy.v1.Connection.opened:type_name -> google.protobuf.Timestamp
-	26, // 18: ackproxy.policy.v1.Partition.ranges:type_name -> ackproxy.policy.v1.Range
-	25, // 19: ackproxy.policy.v1.Partition.acquired:type_name -> ackproxy.policy.v1.Acquisition
-	38, // 20: ackproxy.policy.v1.Partition.changed:type_name -> ackproxy.policy.v1.Piece
-	45, // 21: ackproxy.policy.v1.Acquisition.acquired:type_name -> google.protobuf.Timestamp
-	44, // 22: ackproxy.policy.v1.Acquisition.lock_left:type_name -> google.protobuf.Duration
-	2,  // 23: ackproxy.policy.v1.Acquisition.forwarded:type_name -> ackproxy.policy.v1.AcknowledgeType
-	2,  // 24: ackproxy.policy.v1.Range.type:type_name -> ackproxy.policy.v1.AcknowledgeType
-	30, // 25: ackproxy.policy.v1.Verdict.edits:type_name -> ackproxy.policy.v1.Edit
-	32, // 26: ackproxy.policy.v1.Verdict.replies:type_name -> ackproxy.policy.v1.ReplyEdit
-	44, // 27: ackproxy.policy.v1.Verdict.delay_forward:type_name -> google.protobuf.Duration
-	44, // 28: ackproxy.policy.v1.Verdict.delay_reply:type_name -> google.protobuf.Duration
-	4,  // 29: ackproxy.policy.v1.Verdict.close:type_name -> ackproxy.policy.v1.Close
-	29, // 30: ackproxy.policy.v1.Verdict.dead_letters:type_name -> ackproxy.policy.v1.DeadLetter
-	28, // 31: ackproxy.policy.v1.Verdict.dry_runs:type_name -> ackproxy.policy.v1.DryRun
-	3,  // 32: ackproxy.policy.v1.Verdict.cause:type_name -> ackproxy.policy.v1.Cause
-	2,  // 33: ackproxy.policy.v1.DryRun.from_type:type_name -> ackproxy.policy.v1.AcknowledgeType
-	2,  // 34: ackproxy.policy.v1.DryRun.to_type:type_name -> ackproxy.policy.v1.AcknowledgeType
-	44, // 35: ackproxy.policy.v1.DryRun.delay:type_name -> google.protobuf.Duration
-	2,  // 36: ackproxy.policy.v1.Edit.change:type_name -> ackproxy.policy.v1.AcknowledgeType
-	31, // 37: ackproxy.policy.v1.Edit.withhold:type_name -> ackproxy.policy.v1.Withhold
-	3,  // 38: ackproxy.policy.v1.Edit.cause:type_name -> ackproxy.policy.v1.Cause
-	5,  // 39: ackproxy.policy.v1.Outcome.kind:type_name -> ackproxy.policy.v1.OutcomeKind
-	20, // 40: ackproxy.policy.v1.Outcome.request:type_name -> ackproxy.policy.v1.Request
-	34, // 41: ackproxy.policy.v1.Outcome.reply:type_name -> ackproxy.policy.v1.Reply
-	36, // 42: ackproxy.policy.v1.Outcome.decision:type_name -> ackproxy.policy.v1.Decision
-	6,  // 43: ackproxy.policy.v1.Reply.state:type_name -> ackproxy.policy.v1.ReplyState
-	44, // 44: ackproxy.policy.v1.Reply.after:type_name -> google.protobuf.Duration
-	35, // 45: ackproxy.policy.v1.Reply.partitions:type_name -> ackproxy.policy.v1.PartitionResult
-	37, // 46: ackproxy.policy.v1.Decision.partitions:type_name -> ackproxy.policy.v1.DecidedPartition
-	32, // 47: ackproxy.policy.v1.Decision.replies:type_name -> ackproxy.policy.v1.ReplyEdit
-	44, // 48: ackproxy.policy.v1.Decision.delay_forward:type_name -> google.protobuf.Duration
-	44, // 49: ackproxy.policy.v1.Decision.delay_reply:type_name -> google.protobuf.Duration
-	4,  // 50: ackproxy.policy.v1.Decision.close:type_name -> ackproxy.policy.v1.Close
-	39, // 51: ackproxy.policy.v1.Decision.trail:type_name -> ackproxy.policy.v1.Step
-	29, // 52: ackproxy.policy.v1.Decision.dead_letters:type_name -> ackproxy.policy.v1.DeadLetter
-	28, // 53: ackproxy.policy.v1.Decision.dry_runs:type_name -> ackproxy.policy.v1.DryRun
-	38, // 54: ackproxy.policy.v1.DecidedPartition.pieces:type_name -> ackproxy.policy.v1.Piece
-	2,  // 55: ackproxy.policy.v1.Piece.asked:type_name -> ackproxy.policy.v1.AcknowledgeType
-	2,  // 56: ackproxy.policy.v1.Piece.forwarded:type_name -> ackproxy.policy.v1.AcknowledgeType
-	3,  // 57: ackproxy.policy.v1.Piece.cause:type_name -> ackproxy.policy.v1.Cause
-	44, // 58: ackproxy.policy.v1.Step.took:type_name -> google.protobuf.Duration
-	7,  // 59: ackproxy.policy.v1.Step.failed:type_name -> ackproxy.policy.v1.FailureMode
-	3,  // 60: ackproxy.policy.v1.Step.cause:type_name -> ackproxy.policy.v1.Cause
-	21, // 61: ackproxy.policy.v1.EndpointsRequest.connection:type_name -> ackproxy.policy.v1.Connection
-	22, // 62: ackproxy.policy.v1.EndpointsRequest.principal:type_name -> ackproxy.policy.v1.Principal
-	41, // 63: ackproxy.policy.v1.EndpointsRequest.nodes:type_name -> ackproxy.policy.v1.Node
-	43, // 64: ackproxy.policy.v1.EndpointsResponse.nodes:type_name -> ackproxy.policy.v1.NodeEndpoint
-	8,  // 65: ackproxy.policy.v1.PolicyService.Configure:input_type -> ackproxy.policy.v1.ConfigureRequest
-	10, // 66: ackproxy.policy.v1.PolicyService.Decide:input_type -> ackproxy.policy.v1.DecideRequest
-	18, // 67: ackproxy.policy.v1.PolicyService.Observe:input_type -> ackproxy.policy.v1.ObserveRequest
-	40, // 68: ackproxy.policy.v1.PolicyService.Endpoints:input_type -> ackproxy.policy.v1.EndpointsRequest
-	9,  // 69: ackproxy.policy.v1.PolicyService.Configure:output_type -> ackproxy.policy.v1.ConfigureResponse
-	15, // 70: ackproxy.policy.v1.PolicyService.Decide:output_type -> ackproxy.policy.v1.DecideResponse
-	19, // 71: ackproxy.policy.v1.PolicyService.Observe:output_type -> ackproxy.policy.v1.ObserveResponse
-	42, // 72: ackproxy.policy.v1.PolicyService.Endpoints:output_type -> ackproxy.policy.v1.EndpointsResponse
-	69, // [69:73] is the sub-list for method output_type
-	65, // [65:69] is the sub-list for method input_type
-	65, // [65:65] is the sub-list for extension type_name
-	65, // [65:65] is the sub-list for extension extendee
-	0,  // [0:65] is the sub-list for field type_name
+	50, // 0: ackproxy.policy.v1.ConfigureResponse.budget:type_name -> google.protobuf.Duration
+	2,  // 1: ackproxy.policy.v1.ConfigureResponse.decides_types:type_name -> ackproxy.policy.v1.AcknowledgeType
+	22, // 2: ackproxy.policy.v1.DecideRequest.request:type_name -> ackproxy.policy.v1.Request
+	50, // 3: ackproxy.policy.v1.DecideRequest.time_left:type_name -> google.protobuf.Duration
+	13, // 4: ackproxy.policy.v1.DecideRequest.records:type_name -> ackproxy.policy.v1.RecordsChunk
+	15, // 5: ackproxy.policy.v1.Records.records:type_name -> ackproxy.policy.v1.Record
+	16, // 6: ackproxy.policy.v1.Record.headers:type_name -> ackproxy.policy.v1.RecordHeader
+	30, // 7: ackproxy.policy.v1.DecideResponse.verdict:type_name -> ackproxy.policy.v1.Verdict
+	18, // 8: ackproxy.policy.v1.DecideResponse.records:type_name -> ackproxy.policy.v1.RecordsWanted
+	19, // 9: ackproxy.policy.v1.RecordsWanted.ranges:type_name -> ackproxy.policy.v1.OffsetRange
+	36, // 10: ackproxy.policy.v1.ObserveRequest.outcomes:type_name -> ackproxy.policy.v1.Outcome
+	24, // 11: ackproxy.policy.v1.Request.connection:type_name -> ackproxy.policy.v1.Connection
+	25, // 12: ackproxy.policy.v1.Request.principal:type_name -> ackproxy.policy.v1.Principal
+	0,  // 13: ackproxy.policy.v1.Request.carrier:type_name -> ackproxy.policy.v1.Carrier
+	1,  // 14: ackproxy.policy.v1.Request.decoding:type_name -> ackproxy.policy.v1.Decoding
+	26, // 15: ackproxy.policy.v1.Request.problem:type_name -> ackproxy.policy.v1.Problem
+	27, // 16: ackproxy.policy.v1.Request.partitions:type_name -> ackproxy.policy.v1.Partition
+	51, // 17: ackproxy.policy.v1.Request.received:type_name -> google.protobuf.Timestamp
+	37, // 18: ackproxy.policy.v1.Request.delivery_limit:type_name -> ackproxy.policy.v1.DeliveryLimit
+	23, // 19: ackproxy.policy.v1.Request.held:type_name -> ackproxy.policy.v1.Held
+	28, // 20: ackproxy.policy.v1.Held.acquired:type_name -> ackproxy.policy.v1.Acquisition
+	44, // 21: ackproxy.policy.v1.Held.settled:type_name -> ackproxy.policy.v1.Piece
+	51, // 22: ackproxy.policy.v1.Connection.opened:type_name -> google.protobuf.Timestamp
+	29, // 23: ackproxy.policy.v1.Partition.ranges:type_name -> ackproxy.policy.v1.Range
+	28, // 24: ackproxy.policy.v1.Partition.acquired:type_name -> ackproxy.policy.v1.Acquisition
+	44, // 25: ackproxy.policy.v1.Partition.changed:type_name -> ackproxy.policy.v1.Piece
+	51, // 26: ackproxy.policy.v1.Acquisition.acquired:type_name -> google.protobuf.Timestamp
+	50, // 27: ackproxy.policy.v1.Acquisition.lock_left:type_name -> google.protobuf.Duration
+	2,  // 28: ackproxy.policy.v1.Acquisition.forwarded:type_name -> ackproxy.policy.v1.AcknowledgeType
+	50, // 29: ackproxy.policy.v1.Acquisition.lock:type_name -> google.protobuf.Duration
+	2,  // 30: ackproxy.policy.v1.Range.type:type_name -> ackproxy.policy.v1.AcknowledgeType
+	33, // 31: ackproxy.policy.v1.Verdict.edits:type_name -> ackproxy.policy.v1.Edit
+	35, // 32: ackproxy.policy.v1.Verdict.replies:type_name -> ackproxy.policy.v1.ReplyEdit
+	50, // 33: ackproxy.policy.v1.Verdict.delay_forward:type_name -> google.protobuf.Duration
+	50, // 34: ackproxy.policy.v1.Verdict.delay_reply:type_name -> google.protobuf.Duration
+	4,  // 35: ackproxy.policy.v1.Verdict.close:type_name -> ackproxy.policy.v1.Close
+	32, // 36: ackproxy.policy.v1.Verdict.dead_letters:type_name -> ackproxy.policy.v1.DeadLetter
+	31, // 37: ackproxy.policy.v1.Verdict.dry_runs:type_name -> ackproxy.policy.v1.DryRun
+	3,  // 38: ackproxy.policy.v1.Verdict.cause:type_name -> ackproxy.policy.v1.Cause
+	2,  // 39: ackproxy.policy.v1.DryRun.from_type:type_name -> ackproxy.policy.v1.AcknowledgeType
+	2,  // 40: ackproxy.policy.v1.DryRun.to_type:type_name -> ackproxy.policy.v1.AcknowledgeType
+	50, // 41: ackproxy.policy.v1.DryRun.delay:type_name -> google.protobuf.Duration
+	2,  // 42: ackproxy.policy.v1.Edit.change:type_name -> ackproxy.policy.v1.AcknowledgeType
+	34, // 43: ackproxy.policy.v1.Edit.withhold:type_name -> ackproxy.policy.v1.Withhold
+	3,  // 44: ackproxy.policy.v1.Edit.cause:type_name -> ackproxy.policy.v1.Cause
+	7,  // 45: ackproxy.policy.v1.Outcome.kind:type_name -> ackproxy.policy.v1.OutcomeKind
+	22, // 46: ackproxy.policy.v1.Outcome.request:type_name -> ackproxy.policy.v1.Request
+	40, // 47: ackproxy.policy.v1.Outcome.reply:type_name -> ackproxy.policy.v1.Reply
+	42, // 48: ackproxy.policy.v1.Outcome.decision:type_name -> ackproxy.policy.v1.Decision
+	38, // 49: ackproxy.policy.v1.Outcome.delivery:type_name -> ackproxy.policy.v1.Delivery
+	39, // 50: ackproxy.policy.v1.Outcome.lapse:type_name -> ackproxy.policy.v1.Lapse
+	5,  // 51: ackproxy.policy.v1.DeliveryLimit.source:type_name -> ackproxy.policy.v1.LimitSource
+	24, // 52: ackproxy.policy.v1.Delivery.connection:type_name -> ackproxy.policy.v1.Connection
+	25, // 53: ackproxy.policy.v1.Delivery.principal:type_name -> ackproxy.policy.v1.Principal
+	28, // 54: ackproxy.policy.v1.Delivery.acquired:type_name -> ackproxy.policy.v1.Acquisition
+	50, // 55: ackproxy.policy.v1.Delivery.throttle:type_name -> google.protobuf.Duration
+	37, // 56: ackproxy.policy.v1.Delivery.delivery_limit:type_name -> ackproxy.policy.v1.DeliveryLimit
+	38, // 57: ackproxy.policy.v1.Lapse.delivery:type_name -> ackproxy.policy.v1.Delivery
+	6,  // 58: ackproxy.policy.v1.Lapse.reason:type_name -> ackproxy.policy.v1.LapseReason
+	51, // 59: ackproxy.policy.v1.Lapse.noticed:type_name -> google.protobuf.Timestamp
+	8,  // 60: ackproxy.policy.v1.Reply.state:type_name -> ackproxy.policy.v1.ReplyState
+	50, // 61: ackproxy.policy.v1.Reply.after:type_name -> google.protobuf.Duration
+	41, // 62: ackproxy.policy.v1.Reply.partitions:type_name -> ackproxy.policy.v1.PartitionResult
+	43, // 63: ackproxy.policy.v1.Decision.partitions:type_name -> ackproxy.policy.v1.DecidedPartition
+	35, // 64: ackproxy.policy.v1.Decision.replies:type_name -> ackproxy.policy.v1.ReplyEdit
+	50, // 65: ackproxy.policy.v1.Decision.delay_forward:type_name -> google.protobuf.Duration
+	50, // 66: ackproxy.policy.v1.Decision.delay_reply:type_name -> google.protobuf.Duration
+	4,  // 67: ackproxy.policy.v1.Decision.close:type_name -> ackproxy.policy.v1.Close
+	45, // 68: ackproxy.policy.v1.Decision.trail:type_name -> ackproxy.policy.v1.Step
+	32, // 69: ackproxy.policy.v1.Decision.dead_letters:type_name -> ackproxy.policy.v1.DeadLetter
+	31, // 70: ackproxy.policy.v1.Decision.dry_runs:type_name -> ackproxy.policy.v1.DryRun
+	44, // 71: ackproxy.policy.v1.DecidedPartition.pieces:type_name -> ackproxy.policy.v1.Piece
+	2,  // 72: ackproxy.policy.v1.Piece.asked:type_name -> ackproxy.policy.v1.AcknowledgeType
+	2,  // 73: ackproxy.policy.v1.Piece.forwarded:type_name -> ackproxy.policy.v1.AcknowledgeType
+	3,  // 74: ackproxy.policy.v1.Piece.cause:type_name -> ackproxy.policy.v1.Cause
+	50, // 75: ackproxy.policy.v1.Step.took:type_name -> google.protobuf.Duration
+	9,  // 76: ackproxy.policy.v1.Step.failed:type_name -> ackproxy.policy.v1.FailureMode
+	3,  // 77: ackproxy.policy.v1.Step.cause:type_name -> ackproxy.policy.v1.Cause
+	24, // 78: ackproxy.policy.v1.EndpointsRequest.connection:type_name -> ackproxy.policy.v1.Connection
+	25, // 79: ackproxy.policy.v1.EndpointsRequest.principal:type_name -> ackproxy.policy.v1.Principal
+	47, // 80: ackproxy.policy.v1.EndpointsRequest.nodes:type_name -> ackproxy.policy.v1.Node
+	49, // 81: ackproxy.policy.v1.EndpointsResponse.nodes:type_name -> ackproxy.policy.v1.NodeEndpoint
+	10, // 82: ackproxy.policy.v1.PolicyService.Configure:input_type -> ackproxy.policy.v1.ConfigureRequest
+	12, // 83: ackproxy.policy.v1.PolicyService.Decide:input_type -> ackproxy.policy.v1.DecideRequest
+	20, // 84: ackproxy.policy.v1.PolicyService.Observe:input_type -> ackproxy.policy.v1.ObserveRequest
+	46, // 85: ackproxy.policy.v1.PolicyService.Endpoints:input_type -> ackproxy.policy.v1.EndpointsRequest
+	11, // 86: ackproxy.policy.v1.PolicyService.Configure:output_type -> ackproxy.policy.v1.ConfigureResponse
+	17, // 87: ackproxy.policy.v1.PolicyService.Decide:output_type -> ackproxy.policy.v1.DecideResponse
+	21, // 88: ackproxy.policy.v1.PolicyService.Observe:output_type -> ackproxy.policy.v1.ObserveResponse
+	48, // 89: ackproxy.policy.v1.PolicyService.Endpoints:output_type -> ackproxy.policy.v1.EndpointsResponse
+	86, // [86:90] is the sub-list for method output_type
+	82, // [82:86] is the sub-list for method input_type
+	82, // [82:82] is the sub-list for extension type_name
+	82, // [82:82] is the sub-list for extension extendee
+	0,  // [0:82] is the sub-list for field type_name
 }
 
 func init() { file_ackproxy_policy_v1_policy_proto_init() }
@@ -4098,19 +4761,19 @@ func file_ackproxy_policy_v1_policy_proto_init() {
 		(*DecideResponse_Records)(nil),
 	}
 	file_ackproxy_policy_v1_policy_proto_msgTypes[12].OneofWrappers = []any{}
-	file_ackproxy_policy_v1_policy_proto_msgTypes[22].OneofWrappers = []any{
+	file_ackproxy_policy_v1_policy_proto_msgTypes[23].OneofWrappers = []any{
 		(*Edit_Change)(nil),
 		(*Edit_Withhold)(nil),
 	}
-	file_ackproxy_policy_v1_policy_proto_msgTypes[31].OneofWrappers = []any{}
-	file_ackproxy_policy_v1_policy_proto_msgTypes[32].OneofWrappers = []any{}
+	file_ackproxy_policy_v1_policy_proto_msgTypes[35].OneofWrappers = []any{}
+	file_ackproxy_policy_v1_policy_proto_msgTypes[36].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_ackproxy_policy_v1_policy_proto_rawDesc), len(file_ackproxy_policy_v1_policy_proto_rawDesc)),
-			NumEnums:      8,
-			NumMessages:   36,
+			NumEnums:      10,
+			NumMessages:   40,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -1,0 +1,100 @@
+package stock
+
+import (
+	"net"
+	"net/rpc"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/ackproxy/ackproxy/internal/wiring/requestcount"
+	"github.com/ackproxy/ackproxy/plugins/host"
+	"github.com/ackproxy/ackproxy/policy"
+)
+
+// fakeServer is a plugin that knows the delivery limit once it has been told to wait for it.
+type fakeServer struct {
+	syncs, events, missed atomic.Int64
+	knowsLimit            atomic.Bool
+}
+
+func (s *fakeServer) Sync(u Update, status *Status) error {
+	s.syncs.Add(1)
+	s.events.Add(int64(len(u.Events)))
+	s.missed.Add(int64(u.Missed))
+	if s.knowsLimit.Load() {
+		status.Limits = map[string]int{u.Groups[0]: 7}
+	}
+	return nil
+}
+
+func (s *fakeServer) AwaitSettings(_ string, limit *int) error {
+	s.knowsLimit.Store(true)
+	*limit = 7
+	return nil
+}
+
+func connectToFake(t *testing.T) (*Client, *fakeServer) {
+	fake := &fakeServer{}
+	server := rpc.NewServer()
+	if err := server.RegisterName("Server", fake); err != nil {
+		t.Fatal(err)
+	}
+	proxyEnd, pluginEnd := net.Pipe()
+	go server.ServeConn(pluginEnd)
+
+	c := &Client{Plugin: &host.Plugin{}, groups: map[string]time.Time{}, work: make(chan struct{}, 1)}
+	c.status.Store(new(Status))
+	c.replaceConn(rpc.NewClient(proxyEnd))
+	t.Cleanup(func() { c.replaceConn(nil) })
+	return c, fake
+}
+
+func TestSyncsFollowTheWork(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, plugin := connectToFake(t)
+		var loop sync.WaitGroup
+		loop.Go(func() { c.runSyncLoop(t.Context()) })
+		t.Cleanup(loop.Wait)
+
+		time.Sleep(10*time.Second + time.Second/2)
+		if got := plugin.syncs.Load(); got < 10 || got > 12 {
+			t.Errorf("got %d syncs in ten idle seconds, want one per second", got)
+		}
+
+		RemoteLog{Client: c}.Control("reload")
+		time.Sleep(syncInterval)
+		synctest.Wait()
+		if got := plugin.events.Load(); got != 1 {
+			t.Errorf("got %d events after %v, want 1", got, syncInterval)
+		}
+	})
+}
+
+func TestLimitIsKnownBeforeTheNextSync(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, _ := connectToFake(t)
+		remote := RemoteDLQ{Client: c}
+		remote.Delivered(&policy.Delivery{Group: "billing"})
+		remote.fetchLimit(t.Context(), "billing")
+		if got, known := remote.DeliveryLimit("billing"); got != 7 || !known {
+			t.Errorf("got the limit %d (known: %v), want 7", got, known)
+		}
+	})
+}
+
+func TestRequestCountsNeedDeliveries(t *testing.T) {
+	for logsDeliveries, want := range map[bool][2]int64{false: {0, 0}, true: {maxMinorEvents, 3}} {
+		c, plugin := connectToFake(t)
+		for range maxMinorEvents + 3 {
+			RemoteLog{Client: c, LogsDeliveries: logsDeliveries}.Counted(&requestcount.Count{})
+		}
+
+		err := c.syncWithPlugin()
+		if got := [2]int64{plugin.events.Load(), plugin.missed.Load()}; got != want || err != nil {
+			t.Errorf("deliveries: %v: got %v sent and missed events and the error %v, want %v", logsDeliveries, got, err, want)
+		}
+	}
+}

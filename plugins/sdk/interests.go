@@ -1,0 +1,88 @@
+package sdk
+
+import (
+	"errors"
+
+	"github.com/ackproxy/ackproxy/plugins/internal/wire"
+	policyv1 "github.com/ackproxy/ackproxy/plugins/pluginpb/ackproxy/policy/v1"
+	"github.com/ackproxy/ackproxy/policy"
+)
+
+// Interests says what a plugin wants to get. A policy or an observer declares them with a method, which is called once:
+//
+//	func (*myPolicy) Interests() sdk.Interests { return sdk.Interests{AckTypes: []int8{policy.Reject}} }
+//
+// Without that method, it decides about every request, and gets neither deliveries nor lapses, whichever other methods
+// it has.
+type Interests struct {
+	// AckTypes limits Decide to the requests that have one of these types after the changes of earlier policies. Such a
+	// request comes with all its acknowledgements. Other requests do not wait for the plugin. Empty means all types.
+	// Observe gets every outcome in any case.
+	AckTypes []int8
+	// Deliveries asks for each delivery. The plugin needs the methods Observe and Delivered(*policy.Delivery).
+	Deliveries bool
+	// Lapses asks for each delivery that ends without an acknowledgement. The plugin needs the methods Observe and
+	// Lapsed(*policy.Lapse).
+	Lapses bool
+}
+
+type (
+	deliveryObserver interface {
+		policy.Observer
+		Delivered(*policy.Delivery)
+	}
+	lapseObserver interface {
+		policy.Observer
+		Lapsed(*policy.Lapse)
+	}
+)
+
+// readInterests returns an error if the plugin lacks a method that its interests need.
+func (roles *pluginRoles) readInterests() error {
+	declarer, ok := roles.instance.(interface{ Interests() Interests })
+	if !ok {
+		return nil
+	}
+
+	interests := declarer.Interests()
+	roles.ackTypes = interests.AckTypes
+	if interests.Deliveries {
+		if roles.deliveries, ok = roles.observer.(deliveryObserver); !ok {
+			return errors.New("Interests.Deliveries needs the methods Observe(*policy.Outcome) and Delivered(*policy.Delivery)")
+		}
+	}
+	if interests.Lapses {
+		if roles.lapses, ok = roles.observer.(lapseObserver); !ok {
+			return errors.New("Interests.Lapses needs the methods Observe(*policy.Outcome) and Lapsed(*policy.Lapse)")
+		}
+	}
+	return nil
+}
+
+// olderProxyWarning has the format of hclog, so that the proxy logs it with its level.
+const olderProxyWarning = `{"@level":"warn","@message":"this ackproxy sends no deliveries or lapses to plugins: upgrade it"}`
+
+// passToObserver calls the method for the kind of an outcome.
+func (roles *pluginRoles) passToObserver(m *policyv1.Outcome) error {
+	switch {
+	case m.GetDelivery() != nil && roles.deliveries != nil:
+		delivery, err := wire.DeliveryFromProto(m.GetDelivery())
+		if err != nil {
+			return err
+		}
+		roles.deliveries.Delivered(delivery)
+	case m.GetLapse() != nil && roles.lapses != nil:
+		lapse, err := wire.LapseFromProto(m.GetLapse())
+		if err != nil {
+			return err
+		}
+		roles.lapses.Lapsed(lapse)
+	default:
+		outcome, err := wire.OutcomeFromProto(m)
+		if err != nil {
+			return err
+		}
+		roles.observer.Observe(outcome)
+	}
+	return nil
+}
