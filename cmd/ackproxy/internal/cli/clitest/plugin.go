@@ -29,7 +29,8 @@ type testPlugin struct {
 	Tells   bool // return the request as an error
 	Helpers int  // number of child processes
 	Reads   bool // print each record, and change nothing
-	Crashes bool // panic when the broker has applied a Reject
+	Crashes bool // panic when the broker has applied a Reject, or a lock has expired
+	Wants   sdk.Interests
 }
 
 // ServePlugin runs the test binary as a plugin.
@@ -51,6 +52,20 @@ func ServePlugin() {
 func (testPlugin) Name() string { return "gives" }
 
 func (testPlugin) Traits() policy.Traits { return policy.Traits{Budget: Timeout, Records: true} }
+
+func (p testPlugin) Interests() sdk.Interests { return p.Wants }
+
+func (testPlugin) Delivered(d *policy.Delivery) { fmt.Println("delivered", d.Topic) }
+
+func (p testPlugin) Lapsed(l *policy.Lapse) {
+	if l.Why != policy.LockExpired {
+		return
+	}
+	if p.Crashes {
+		panic("no pager")
+	}
+	fmt.Printf("expired %s at %d of %d\n", l.Topic, l.Acquired[0].DeliveryCount, l.DeliveryLimit.Count)
+}
 
 func (p testPlugin) Observe(o *policy.Outcome) {
 	for ack := range o.Applied() {

@@ -23,7 +23,8 @@ func newPluginsCheckCmd() *cobra.Command {
 		Long: `Try the configured rules and plugins, or the policies named, one at a time. Each runs in a proxy in
 front of an embedded broker. A member fetches records, and acknowledges them in six ways. The result
 shows what each request acknowledged, what the policy made of it, and what the broker responded. What a
-plugin prints goes to standard error.
+plugin prints goes to standard error. For a plugin that observes deliveries or lapses, one more member
+crashes, and another lets its locks expire.
 
 Use --rules or --path to try a rules file or a plugin binary without a configuration. Use --topic,
 --partition, --offset, --group, --client-id, --principal, --key, --header, --value and

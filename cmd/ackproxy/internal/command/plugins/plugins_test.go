@@ -230,3 +230,27 @@ func TestSignalWhileStarting(t *testing.T) {
 		t.Errorf("got error %v, want a clean stop during the start\n%s", err, &log)
 	}
 }
+
+func TestPluginsCheckShowsDeliveriesAndLapses(t *testing.T) {
+	path, sum := clitest.PluginFile(t)
+	check := func(settings string) clitest.Result {
+		return clitest.InProcess(t, "plugins", "check", "--path", path, "--sha256", sum, "--arg", clitest.PluginArg,
+			"--rounds", "1", "--delivery-count", "5", "--settings", settings)
+	}
+
+	r := check(`{"wants": {"ackTypes": [3], "deliveries": true, "lapses": true}}`)
+	for _, want := range []string{
+		"plugin: not asked", "ok: it gave 3 valid decisions", "crash:   delivery 0-2 of orders/0",
+		"expiry:  lapse 0-2 of orders/0, attempt 5 of 5 (assumed): the lock has expired",
+		"check | delivered orders", "check | expired orders at 5 of 5",
+	} {
+		if !strings.Contains(r.Out+r.Err, want) {
+			t.Errorf("want %q in\n%s%s", want, r.Out, r.Err)
+		}
+	}
+
+	r = check(`{"wants": {"lapses": true}, "crashes": true}`)
+	if !strings.Contains(r.Out, "FAILED: expiry") || strings.Contains(r.Err, "| delivered") {
+		t.Errorf("want a failure at the expiry, and no delivery, in\n%s%s", r.Out, r.Err)
+	}
+}

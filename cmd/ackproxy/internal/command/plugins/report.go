@@ -34,6 +34,10 @@ type trialReport struct {
 	Endpoints string   `json:"endpoints,omitempty"`
 	Problems  []string `json:"problems"`
 
+	ObservesDeliveries bool          `json:"observes_deliveries"`
+	ObservesLapses     bool          `json:"observes_lapses"`
+	Events             []eventResult `json:"events,omitempty"`
+
 	// for rules: the records or fetches that each has matched
 	Matched      map[string]int `json:"matched,omitzero"`
 	LimitFetches []string       `json:"limit_fetches,omitempty"` // the rules that would limit the member's fetches
@@ -46,6 +50,7 @@ type sampleResult struct {
 	Rounds       int     `json:"rounds"`
 	Acknowledged string  `json:"acknowledged"`
 	Decided      string  `json:"decided"`                // empty if the plugin only observes
+	Skipped      bool    `json:"skipped,omitempty"`      // the request has nothing that the plugin decides
 	DeadLetters  int64   `json:"dead_letters,omitempty"` // the records for which it has written one
 	Answer       string  `json:"answer"`
 	Later        string  `json:"later,omitempty"` // the Accept that follows a changed Renew
@@ -63,6 +68,8 @@ func (r *trialReport) setDeclaredCapabilities(p *host.Plugin) {
 	d := p.Declared()
 	r.Program, r.Decides, r.Observes, r.MapsEndpoints = d.Program, p.Decides(), p.Observes(), p.MapsEndpoints()
 	r.NeedsFrame, r.WantsRecords, r.BudgetMs = d.NeedsFrame, d.Records, toMilliseconds(d.Budget)
+	r.ObservesDeliveries = d.Deliveries
+	r.ObservesLapses = d.Lapses
 }
 
 func (r *trialReport) print(w io.Writer, format cli.OutputFormat) error {
@@ -75,10 +82,12 @@ func (r *trialReport) print(w io.Writer, format cli.OutputFormat) error {
 	if r.Program != "" {
 		var does []string
 		for what, yes := range map[string]bool{
-			"decides":        r.Decides,
-			"observes":       r.Observes,
-			"maps endpoints": r.MapsEndpoints,
-			"wants records":  r.WantsRecords,
+			"decides":          r.Decides,
+			"observes":         r.Observes,
+			"maps endpoints":   r.MapsEndpoints,
+			"wants records":    r.WantsRecords,
+			"wants deliveries": r.ObservesDeliveries,
+			"wants lapses":     r.ObservesLapses,
 		} {
 			if yes {
 				does = append(does, what)
@@ -94,6 +103,8 @@ func (r *trialReport) print(w io.Writer, format cli.OutputFormat) error {
 		fmt.Fprintf(&b, "  %-8s %s\n", q.Request+":", term.Visible(q.Acknowledged))
 		if r.Matched != nil {
 			fmt.Fprintf(&b, "           rules:  %s\n", term.Visible(q.Decided))
+		} else if q.Skipped {
+			fmt.Fprintln(&b, "           plugin: not asked")
 		} else if q.Decided != "" {
 			fmt.Fprintf(&b, "           plugin: %s (median %.2f ms, max %.2f ms)\n",
 				term.Visible(q.Decided), q.MedianMs, q.MaxMs)
@@ -102,6 +113,10 @@ func (r *trialReport) print(w io.Writer, format cli.OutputFormat) error {
 		if q.Later != "" {
 			fmt.Fprintf(&b, "           later:  %s\n", term.Visible(q.Later))
 		}
+	}
+
+	for _, e := range r.Events {
+		fmt.Fprintf(&b, "  %-8s %s %s\n", e.Sample+":", e.Event, term.Visible(e.Text))
 	}
 
 	for _, rule := range r.LimitFetches {
@@ -135,7 +150,9 @@ func (r *trialReport) successSummary() string {
 
 	requests := 0
 	for _, q := range r.Requests {
-		requests += q.Rounds
+		if !q.Skipped {
+			requests += q.Rounds
+		}
 	}
 
 	var did []string

@@ -34,10 +34,12 @@ type trial struct {
 	plugin    *host.Plugin
 	outcomes  chan *policy.Outcome // one for each sample that is sent
 	client    *policy.Client       // the sender of the latest sample
+	events    *eventLog
 }
 
 // Observe implements policy.Observer. The outcomes are never released, so they stay valid.
 func (t *trial) Observe(o *policy.Outcome) {
+	t.events.outcomes.Add(1)
 	o.Retain()
 	t.outcomes <- o
 }
@@ -53,6 +55,7 @@ func (t *trial) run(ctx context.Context, printed io.Writer) (r *trialReport) {
 	}
 
 	t.report = r
+	t.events = &eventLog{}
 	t.outcomes = make(chan *policy.Outcome, 1) // one request is under way at a time
 	defer func() { r.OK = len(r.Problems) == 0 }()
 
@@ -104,6 +107,9 @@ func (t *trial) run(ctx context.Context, printed io.Writer) (r *trialReport) {
 		}
 	}
 
+	if len(r.Problems) == 0 && (r.ObservesDeliveries || r.ObservesLapses) {
+		t.runLapseSamples(ctx, proxy.DeliveryLimits())
+	}
 	if r.MapsEndpoints && t.client != nil {
 		t.checkEndpointMapping(ctx, t.client)
 	}
@@ -114,6 +120,9 @@ func (t *trial) run(ctx context.Context, printed io.Writer) (r *trialReport) {
 
 	if down := t.plugin.Ready(); len(r.Problems) == 0 && (down != nil || stats.Starts > 1) {
 		r.addProblem("its process has ended during the check: see its output")
+	}
+	if len(r.Problems) == 0 && stats.FailedOutcomes > 0 { // a lapse can come between two samples
+		r.addProblem("it has failed to observe an event: see its output")
 	}
 	return r
 }
@@ -201,6 +210,7 @@ func (t *trial) runSampleRounds(ctx context.Context, s ackSample) (goOn bool) {
 		decided := ""
 		if o.Decision != nil {
 			took = append(took, o.Decision.Trail[0].Took)
+			one.Skipped = o.Decision.Trail[0].Took == 0
 			decided = describeDecision(o.Decision)
 			failure = o.Decision.Trail[0].Err
 			if failure != nil {
@@ -209,7 +219,7 @@ func (t *trial) runSampleRounds(ctx context.Context, s ackSample) (goOn bool) {
 		}
 
 		if failure == nil && r.Observes {
-			failure = t.awaitPluginObservedOutcome(ctx, before)
+			failure = t.awaitPluginObserved(ctx, before)
 		}
 		if one.Rounds == 1 || failure != nil {
 			one.Acknowledged = describeRequest(&o.Request, t.traffic.topic)
@@ -280,10 +290,16 @@ func (t *trial) ackAndAwaitOutcome(ctx context.Context, m *member, s ackSample) 
 	}
 }
 
-// awaitPluginObservedOutcome waits until the plugin has handled the outcome that was sent after before.
-func (t *trial) awaitPluginObservedOutcome(ctx context.Context, before host.Stats) error {
+// awaitPluginObserved waits until the plugin has handled the outcomes that were sent after before.
+func (t *trial) awaitPluginObserved(ctx context.Context, before host.Stats) error {
+	subject := "the broker's response"
+	if t.report.ObservesDeliveries || t.report.ObservesLapses {
+		subject = "a delivery, a lapse or " + subject
+	}
+
 	var down error
-	taken := func() bool { return t.plugin.Stats().Observed > before.Observed }
+	sent := t.events.countSentTo(t.report)
+	taken := func() bool { return t.plugin.Stats().Observed+before.Dropped >= sent }
 	t.pollUntil(ctx, func() bool {
 		down = t.plugin.Ready()
 		return taken() || down != nil || t.plugin.Stats().Starts > before.Starts
@@ -291,13 +307,13 @@ func (t *trial) awaitPluginObservedOutcome(ctx context.Context, before host.Stat
 
 	switch {
 	case t.plugin.Stats().FailedOutcomes > before.FailedOutcomes:
-		return errors.New("it has failed to observe the broker's response: see its output")
+		return fmt.Errorf("it has failed to observe %s: see its output", subject)
 	case taken():
 		return nil
 	case down != nil || t.plugin.Stats().Starts > before.Starts:
-		return errors.New("its process has ended while it observed the broker's response: see its output")
+		return fmt.Errorf("its process has ended while it observed %s: see its output", subject)
 	}
-	return fmt.Errorf("it has not observed the broker's response within %v", pluginTimeout)
+	return fmt.Errorf("it has not observed %s within %v", subject, pluginTimeout)
 }
 
 // pluginTimeout limits each wait for the plugin. It is longer than the time for a start.
