@@ -69,6 +69,9 @@ func newLogGapFinding(v *ledger.View, proxy string, gaps []coverage.Gap) Finding
 		if v.Options.Sink != "" {
 			f.Evidence = []string{"The proxy was killed or cannot reach the audit topic, or its audit events are late."}
 		}
+		if gaps[0].IsPluginOutage() {
+			f.Evidence = []string{"The plugin has ended, hangs or cannot write. Its log does not show whether the proxy still runs."}
+		}
 	}
 
 	if slices.ContainsFunc(gaps, func(gap coverage.Gap) bool { return gap.Kind == coverage.Offline }) {

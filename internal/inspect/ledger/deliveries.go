@@ -98,9 +98,12 @@ func (m *Member) findBatch(acquired micros.Time) (index int, found bool) {
 }
 
 // getOrAddBatch returns the batch that was delivered at a time. Call removeFinishedRanges when done with it.
-func (m *Member) getOrAddBatch(acquired micros.Time) *Batch {
+func (l *Ledger) getOrAddBatch(m *Member, acquired micros.Time) *Batch {
 	i, found := m.findBatch(acquired)
 	if !found {
+		if b := l.findBatchInOtherPluginRun(m, acquired); b != nil {
+			return b
+		}
 		m.batches = slices.Insert(m.batches, i, &Batch{Member: m, Acquired: acquired})
 	}
 	return m.batches[i]
@@ -217,7 +220,7 @@ func (l *Ledger) applyAcquireEvent(e *story.Event) {
 		}
 	}
 
-	b := m.getOrAddBatch(eventTime(e))
+	b := l.getOrAddBatch(m, eventTime(e))
 	b.recordLockDuration(p.Topic, micros.FromMillis(e.Lease.LockTimeoutMs))
 	p.Topic.hasAcquireEvents = true
 
@@ -403,7 +406,7 @@ func (l *Ledger) applyLapseEvent(e *story.Event) {
 		}
 
 		if !r.Acquired.IsZero() {
-			b := m.getOrAddBatch(micros.FromTime(r.Acquired))
+			b := l.getOrAddBatch(m, micros.FromTime(r.Acquired))
 			l.forEachRangeOfDelivery(e, b, p, r, int64(r.First), int64(r.Last), func(delivery *deliveryRange) {
 				l.applyLapseToRange(e, r, b, delivery)
 			})

@@ -119,7 +119,7 @@ func (v *View) abandonedDeliveries() map[*Partition][]Abandoned {
 
 				status := delivery.lease.Status()
 				end, ended := v.deliveryEndTime(b, &status)
-				if !ended || end < v.From ||
+				if !ended || end < v.From || v.mayPluginHaveMissedEnd(b, delivery, &status) ||
 					v.BrokersFailed(delivery.partition.Topic, Span{From: b.Acquired, To: end}) {
 					continue
 				}

@@ -124,6 +124,8 @@ func (v *View) GroupsAffectedBy(gaps ...coverage.Gap) []string {
 			}
 		case v.served[gap.Proxy] == nil:
 			return nil
+		case gap.IsPluginOutage() && gap.Kind != coverage.Silent: // a plugin may have missed all events of a group
+			return nil
 		default:
 			maps.Copy(groups, v.served[gap.Proxy])
 		}

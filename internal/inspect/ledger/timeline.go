@@ -191,6 +191,9 @@ func (s *Stream) keepControlEventForTimeline(e *story.Event) {
 	if slices.ContainsFunc(c.Previous, func(p event.Previous) bool { return p.Ended == event.CutOff }) {
 		text += " after a kill"
 	}
+	if coverage.IsOfPlugin(s.ID) && (c.Kind == event.KindStart || c.Kind == event.KindStop) {
+		text = "audit plugin " + text
+	}
 
 	s.controls = append(s.controls[max(len(s.controls)+1-maxControlEvents, 0):], controlEvent{
 		at:   eventTime(e),

@@ -308,6 +308,8 @@ func (v *View) classifyUnloggedLosses() (all []rangeOutcome) {
 				switch {
 				case at < v.From || !isOpen:
 					continue
+				case v.hasPluginOutageDuring("", last.endedAt, v.End): // it may hide a delivery or a dead letter
+					continue
 				case v.Deleted[t] && !v.hasGroupMovedPast(account, r):
 					found.cause = CauseTopicDeleted
 					all = appendRangesWithoutDeadLetterAsLost(all, found)

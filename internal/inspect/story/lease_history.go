@@ -79,6 +79,9 @@ func (history *leaseHistory) findOrCreateLease(f *offsetEvent) *lease {
 	if l := history.findLease(f); l != nil || f.isUnconfirmedClaim() {
 		return l
 	}
+	if l := history.findLeaseInOtherPluginRun(f); l != nil {
+		return l
+	}
 
 	l := newLease(f)
 	history.leases = append(history.leases, l)

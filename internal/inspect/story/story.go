@@ -97,6 +97,9 @@ func (d *Delivery) Began() time.Time {
 // a topic was created again. events has the events of the partition and of the log itself, in any order, and may repeat
 // them.
 func Build(offset int64, events []*Event, log Log) (stories []*Story) {
+	log.Gaps = append(ReportedGaps(events, log.Sink), log.Gaps...)
+	events = dropSupersededStreams(offset, events, &log)
+
 	type subject struct{ group, topicID string }
 	found := map[subject]map[offsetEvent]*Event{}  // clients can invent any number of groups
 	unanswered := map[string]coverage.Unanswered{} // by group
@@ -116,7 +119,6 @@ func Build(offset int64, events []*Event, log Log) (stories []*Story) {
 		}
 	}
 
-	log.Gaps = append(ReportedGaps(events, log.Sink), log.Gaps...)
 	proxies := log.Proxies()
 	for _, facts := range found {
 		s := &Story{Record: Record{Offset: offset}, Proxies: proxies}
@@ -281,6 +283,7 @@ func (s *Story) setResultAndGaps(latest *Latest, log *Log, unanswered coverage.U
 
 	for _, gap := range log.Gaps {
 		mayHideState := !s.State.Settled() && latest.asUnsettledRecord().mayHaveChangedInGap(&gap, &scope)
+		mayHideState = mayHideState || s.mayMissDeadLetterInGap(&gap)
 		if mayHideState || (gap.MayConcernGroup(scope.Group, scope.Streams) && s.mayMissEventsInGap(&gap)) {
 			s.Gaps = append(s.Gaps, gap)
 		}

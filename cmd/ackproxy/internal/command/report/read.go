@@ -73,6 +73,7 @@ func (o *options) newAnalysis(now time.Time) (*analysis, error) {
 		return nil, cli.UsageErrorf("--since %s is not before --until %s", &o.since, &o.until)
 	}
 
+	options.IgnoredStreams = o.ignoredStreams
 	options.Since = a.since
 	options.Until = a.until
 	a.Analyzer = findings.New(options)
@@ -415,6 +416,10 @@ func (a *analysis) recordUnresponsiveProxies(read *kafkalog.Coverage) (others []
 	group := a.selection.group
 	a.external.SilentGroups = map[string][]string{}
 	for _, s := range slices.Concat(read.Silent, killedAndUnreplacedAt(a.until, read.Killed)) {
+		if a.Options.IgnoredStreams[s.Stream] {
+			continue
+		}
+
 		heartbeatMatches := group == "" || len(s.Groups) == 0 || slices.Contains(s.Groups, group)
 		if heartbeatMatches || a.MayHaveServed(coverage.ProxyOf(s.Stream), group) {
 			a.external.Silent[s.Stream] = s.Heard

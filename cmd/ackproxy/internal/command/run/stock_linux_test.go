@@ -1,14 +1,18 @@
 package run
 
 import (
+	"encoding/json"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/clitest"
+	"github.com/ackproxy/ackproxy/internal/inspect/findings"
 	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
@@ -61,5 +65,43 @@ func TestStockDLQDelaysOnlyItsOwnRequests(t *testing.T) {
 
 	if strings.Contains(string(text), "not_sent") {
 		t.Errorf("audit log: got %s, want no withheld acknowledgement", text)
+	}
+}
+
+func TestKilledAuditPluginIsNoKilledProxy(t *testing.T) {
+	t.Parallel()
+	log := filepath.Join(t.TempDir(), "copy.jsonl")
+	awaitInLog := func(want string) {
+		testkit.Eventually(t, want, func() bool {
+			text, _ := os.ReadFile(log)
+			return strings.Contains(string(text), want)
+		})
+	}
+
+	file := clitest.ConfigFile(t, fmt.Sprintf(
+		"policies: [{name: copy, plugin: {stock: audit}, config: {deliveries: true, sinks: [{type: file, path: %q}]}}]", log))
+	p := clitest.Start(t, "-c", file, "--upstream", orders(t), "--state", t.TempDir(), "--audit", "file:own.jsonl")
+	crash := deliver(t, p.Address, 1, 0)
+	awaitInLog(`"share.acquire"`)
+	if err := syscall.Kill(p.PluginPIDs(1)[0], syscall.SIGKILL); err != nil {
+		t.Fatal(err)
+	}
+
+	awaitInLog(`"cut_off"`)
+	crash()
+	awaitInLog(`"share.lease_lapsed"`)
+	p.Signal(syscall.SIGTERM)
+	p.Wait()
+
+	out, _ := clitest.Command(t, "report", "-o", "json", log).Output()
+	var got findings.Report
+	if err := json.Unmarshal(out, &got); err != nil {
+		t.Fatal(err)
+	}
+	if got.Topics[0].Delivered != 1 || slices.Contains(slices.Collect(maps.Values(got.Checks)), findings.OK) {
+		t.Errorf("got %d deliveries and the checks %v, want 1 and none that is ok", got.Topics[0].Delivered, got.Checks)
+	}
+	if want := "its audit plugin was killed"; !strings.Contains(string(out), want) {
+		t.Errorf("want %q in %s", want, out)
 	}
 }

@@ -243,11 +243,15 @@ func (m *monitor) summarizeFleet() fleetSummary {
 			gap.To = r.LastHeartbeatAt.Add(audittopic.SilentAfter)
 			s.gaps = append(s.gaps, gap)
 			proxy := coverage.ProxyOf(r.Stream)
+			writer := "Proxy " + proxy
+			if coverage.IsOfPlugin(r.Stream) {
+				writer = "The audit plugin of proxy " + proxy
+			}
 			s.silent = append(s.silent, live.Note{
 				Kind:  "proxy_silent",
 				Proxy: proxy,
 				Time:  r.LastHeartbeatAt.UnixMilli(),
-				Text:  fmt.Sprintf("Proxy %s has fallen silent: it is gone, or cannot reach the audit topic", proxy),
+				Text:  writer + " has fallen silent: it is gone, or cannot reach the audit topic",
 			})
 		case r.MayServe(m.selected.selectsGroup):
 			s.alive++
