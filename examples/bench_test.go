@@ -25,7 +25,7 @@ func (p *again) Decide(_ context.Context, r *policy.Request) (v policy.Verdict, 
 			for ranges[0].Last < seen.First {
 				ranges = ranges[1:]
 			}
-			if partition.Topic == p.Topic && ranges[0].Type == policy.Reject && seen.DeliveryCount < 5 {
+			if partition.Topic == p.Topic && ranges[0].Type == policy.Reject && seen.DeliveryCount < 7 {
 				v.Edits = append(v.Edits, policy.Edit{TopicID: partition.TopicID, Partition: partition.Index, First: seen.First, Last: seen.Last, Type: policy.Release})
 			}
 		}

@@ -29,7 +29,8 @@ func TestDocumentation(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, file := range []string{"plugin-webhook/main.go", "plugin-python-sdk/webhook.py", "plugin-python-sdk/test_webhook.py"} {
+	for _, file := range []string{"plugin-webhook/main.go", "plugin-python-sdk/webhook.py", "plugin-python-sdk/test_webhook.py",
+		"plugin-lapses/main.go", "plugin-lapses/main_test.go", "plugin-python-sdk/lapses.py", "plugin-python-sdk/test_lapses.py"} {
 		program, err := os.ReadFile(file)
 		if err != nil {
 			t.Fatal(err)
@@ -43,6 +44,7 @@ func TestDocumentation(t *testing.T) {
 func start(t testing.TB, s host.Spec) *host.Plugin {
 	t.Helper()
 	s.Name, s.Config, s.SocketDir, s.StartTimeout = "example", []byte(`{"topic": "orders"}`), "/tmp", time.Minute
+	s.DeliveryLimits = &policy.DeliveryLimits{Default: 7}
 	p, err := host.Start(context.Background(), s, zerolog.New(zerolog.NewTestWriter(t)).Level(zerolog.InfoLevel))
 	if err != nil {
 		t.Fatal(err)
@@ -65,7 +67,7 @@ func request() *policy.Request {
 		r.Partitions = append(r.Partitions, policy.Partition{TopicID: ids[topic], Topic: topic, Index: 7, Ranges: []policy.Range{
 			{First: 0, Last: 4, Type: policy.Accept}, {First: 5, Last: 5, Type: policy.Reject}, {First: 9, Last: 1<<63 - 2, Type: policy.Reject},
 		}, Acquired: []policy.Acquisition{
-			{First: 0, Last: 4, DeliveryCount: 1}, {First: 5, Last: 5, DeliveryCount: 1}, {First: 9, Last: 19, DeliveryCount: 4}, {First: 20, Last: 29, DeliveryCount: 5},
+			{First: 0, Last: 4, DeliveryCount: 1}, {First: 5, Last: 5, DeliveryCount: 1}, {First: 9, Last: 19, DeliveryCount: 6}, {First: 20, Last: 29, DeliveryCount: 7},
 		}})
 	}
 	return r

@@ -11,10 +11,6 @@ import (
 	"github.com/ackproxy/ackproxy/policy"
 )
 
-// limit is Kafka's default delivery limit (group.share.delivery.count.limit). After the last delivery the broker archives a record, whether
-// it is rejected or released.
-const limit = 5
-
 type retry struct {
 	Topic string `json:"topic"`
 }
@@ -38,10 +34,14 @@ func (p *retry) Name() string { return "plugin-go" }
 // Traits are the defaults: the policy does not wait for anything, and does not read records.
 func (p *retry) Traits() policy.Traits { return policy.Traits{} }
 
-// Decide changes Reject to Release, except at a record's last delivery.
+// Interests lets requests without a Reject pass without waiting for the plugin.
+func (p *retry) Interests() sdk.Interests { return sdk.Interests{AckTypes: []int8{policy.Reject}} }
+
+// Decide changes Reject to Release, except at a record's last delivery. After that delivery the broker archives the
+// record, whether it is rejected or released.
 func (p *retry) Decide(_ context.Context, r *policy.Request) (v policy.Verdict, err error) {
 	for ack := range r.Acks() {
-		if ack.Topic == p.Topic && ack.Type == policy.Reject && ack.DeliveryCount < limit {
+		if ack.Topic == p.Topic && ack.Type == policy.Reject && int(ack.DeliveryCount) < r.DeliveryLimit.Count {
 			v.Edits = append(v.Edits, ack.Change(policy.Release, p.Topic+" may be tried again"))
 		}
 	}

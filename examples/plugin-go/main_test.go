@@ -8,9 +8,9 @@ import (
 )
 
 func TestOnlyTheLastRejectStays(t *testing.T) {
-	got, err := sdktest.Request{Topic: "orders", Records: []sdktest.Record{
-		{Offset: 1, Type: policy.Reject, DeliveryCount: 4},
-		{Offset: 2, Type: policy.Reject, DeliveryCount: 5},
+	got, err := sdktest.Request{Topic: "orders", DeliveryLimit: 3, Records: []sdktest.Record{
+		{Offset: 1, Type: policy.Reject, DeliveryCount: 2},
+		{Offset: 2, Type: policy.Reject, DeliveryCount: 3},
 	}}.Send(&retry{Topic: "orders"})
 	if err != nil || got[0].Forwarded != policy.Release || got[1].Forwarded != policy.Reject {
 		t.Errorf("%+v, %v", got, err)

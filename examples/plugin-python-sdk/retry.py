@@ -1,12 +1,12 @@
 """Releases the rejected records of one topic, so that the broker delivers them again."""
 
-from ackproxy_plugin import Config, pb, serve
-
-DELIVERY_LIMIT = 5  # Kafka's default; the broker archives a record after its last delivery
+from ackproxy_plugin import REJECT, Config, Traits, pb, serve
 
 
 class Retry:
     """Changes Reject to Release, except at a record's last delivery."""
+
+    traits = Traits(ack_types=[REJECT])
 
     def __init__(self, config: Config) -> None:
         self.topic: str = config["topic"]
@@ -21,7 +21,7 @@ class Retry:
                 while partition.ranges[ack].last < delivery.first:
                     ack += 1
                 rejected = partition.ranges[ack].type == pb.ACKNOWLEDGE_TYPE_REJECT
-                if rejected and delivery.delivery_count < DELIVERY_LIMIT:
+                if rejected and delivery.delivery_count < request.delivery_limit.count:
                     verdict.edits.add(
                         topic_id=partition.topic_id,
                         partition=partition.index,

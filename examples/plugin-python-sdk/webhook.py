@@ -8,7 +8,7 @@ from ackproxy_plugin import REJECT, Ack, Config, Traits, acks, applied, pb, reco
 
 
 class Webhook:
-    traits = Traits(records=True)
+    traits = Traits(records=True, ack_types=[REJECT])
 
     def __init__(self, config: Config) -> None:
         self.url: str = config["url"]

@@ -25,11 +25,6 @@ from cryptography.hazmat.primitives.asymmetric import ec
 import policy_pb2 as pb
 
 
-# Kafka's default delivery limit (group.share.delivery.count.limit). After the last delivery the broker archives a record, whether it is
-# rejected or released.
-LIMIT = 5
-
-
 class Retry:
     """Changes Reject to Release, except at a record's last delivery."""
 
@@ -37,6 +32,7 @@ class Retry:
         self.topic = config["topic"]
 
     def decide(self, request):
+        limit = request.delivery_limit.count or 5  # ackproxy 0.11.0 and earlier send none
         verdict = pb.Verdict()
         for p in request.partitions:
             if p.topic != self.topic:
@@ -45,7 +41,7 @@ class Retry:
             for delivery in p.acquired:
                 while p.ranges[ack].last < delivery.first:
                     ack += 1
-                if p.ranges[ack].type == pb.ACKNOWLEDGE_TYPE_REJECT and delivery.delivery_count < LIMIT:
+                if p.ranges[ack].type == pb.ACKNOWLEDGE_TYPE_REJECT and delivery.delivery_count < limit:
                     verdict.edits.add(topic_id=p.topic_id, partition=p.index, first=delivery.first, last=delivery.last,
                                       change=pb.ACKNOWLEDGE_TYPE_RELEASE, reason=f"{self.topic} may be tried again")
         return verdict

@@ -44,6 +44,9 @@ func (p *webhook) Name() string { return "plugin-webhook" }
 // Traits asks for the records.
 func (p *webhook) Traits() policy.Traits { return policy.Traits{Records: true} }
 
+// Interests lets requests without a Reject pass without waiting for the plugin.
+func (p *webhook) Interests() sdk.Interests { return sdk.Interests{AckTypes: []int8{policy.Reject}} }
+
 // Decide changes nothing. The broker may still refuse the Reject, so it is too early to post.
 func (p *webhook) Decide(_ context.Context, r *policy.Request) (policy.Verdict, error) {
 	for ack := range r.Acks() {
