@@ -13,6 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/ackproxy/ackproxy/e2e/attack"
 	"github.com/ackproxy/ackproxy/e2e/gateway"
 	"github.com/ackproxy/ackproxy/e2e/plugin"
 	"github.com/ackproxy/ackproxy/e2e/tap"
@@ -94,7 +95,7 @@ func acknowledgement() *kmsg.ShareAcknowledgeRequest {
 	p := kmsg.NewShareAcknowledgeRequestTopicPartition()
 	for i := range int64(5) {
 		a := kmsg.NewShareAcknowledgeRequestTopicPartitionAcknowledgementBatch()
-		a.FirstOffset, a.LastOffset, a.AcknowledgeTypes = 10*i, 10*i+9, []int8{1}
+		a.FirstOffset, a.LastOffset, a.AcknowledgeTypes = 10*i, 10*i+9, attack.Rejects // the Go example decides only Rejects
 		p.AcknowledgementBatches = append(p.AcknowledgementBatches, a)
 	}
 	t.Partitions = append(t.Partitions, p)
