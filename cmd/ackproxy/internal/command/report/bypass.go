@@ -1,7 +1,6 @@
 package report
 
 import (
-	"os"
 	"slices"
 	"time"
 
@@ -18,11 +17,7 @@ const secondLookDelay = ledger.NewMemberDelay + 5*time.Second
 // waitIfMemberMayBypass reports whether the log should be read again. Only time tells a member that bypasses the
 // proxies from one that has just joined.
 func (o *options) waitIfMemberMayBypass(cmd *cobra.Command, log *analysis) (hasWaited bool) {
-	isPipe := func(path string) bool {
-		info, err := os.Stat(path)
-		return err != nil || !(info.Mode().IsRegular() || info.IsDir())
-	}
-	canReadAgain := o.inTopic || (len(o.in.Files) > 0 && !slices.ContainsFunc(o.in.Files, isPipe))
+	canReadAgain := o.inTopic || (len(o.in.Files) > 0 && !slices.ContainsFunc(o.in.Files, isStdinOrPipe))
 	if !canReadAgain || !log.MayHaveBypass(log.external) {
 		return false
 	}
