@@ -7,6 +7,8 @@ import (
 
 	lru "github.com/hashicorp/golang-lru/v2"
 	"github.com/rs/zerolog"
+
+	"github.com/ackproxy/ackproxy/policy/dlq/internal/notices"
 )
 
 // maxBreakers limits the groups whose rate is tracked.
@@ -15,7 +17,7 @@ const maxBreakers = 1024
 // breakers has one breaker for each group.
 type breakers struct {
 	config  *Breaker // nil: no breaker ever opens
-	log     zerolog.Logger
+	log     notices.Log
 	mu      sync.Mutex
 	byGroup *lru.Cache[string, *breaker]
 }
@@ -29,7 +31,7 @@ type breaker struct {
 	nextProbeAt     time.Time
 }
 
-func newBreakers(c *Breaker, log zerolog.Logger) *breakers {
+func newBreakers(c *Breaker, log notices.Log) *breakers {
 	b := &breakers{config: c, log: log}
 	b.byGroup, _ = lru.New[string, *breaker](maxBreakers) // fails only for sizes below 1
 	return b

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus/testutil"
-	"github.com/rs/zerolog"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -16,6 +15,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/dlq/internal/groups"
+	"github.com/ackproxy/ackproxy/policy/dlq/internal/notices"
 )
 
 // Settings of Kafka.
@@ -456,7 +456,7 @@ func TestBreaker(t *testing.T) {
 
 func TestBreakerClosesWithoutFurtherRejects(t *testing.T) {
 	t.Parallel()
-	b := newBreakers(&Breaker{Rate: 2, Window: time.Second, Probe: 5 * time.Second}, zerolog.Nop())
+	b := newBreakers(&Breaker{Rate: 2, Window: time.Second, Probe: 5 * time.Second}, notices.Log{})
 	began := time.Now()
 	b.recordRejects("billing", began, 10)
 
@@ -472,7 +472,7 @@ func TestBreakerClosesWithoutFurtherRejects(t *testing.T) {
 
 func TestMetricsDoNotKeepABreakerOpen(t *testing.T) {
 	t.Parallel()
-	b := newBreakers(&Breaker{Rate: 1, Window: 10 * time.Second, Probe: 30 * time.Second}, zerolog.Nop())
+	b := newBreakers(&Breaker{Rate: 1, Window: 10 * time.Second, Probe: 30 * time.Second}, notices.Log{})
 	began := time.Now()
 	b.recordRejects("billing", began, 100)
 	b.recordRejects("billing", began.Add(20*time.Second), 100)

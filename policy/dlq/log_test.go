@@ -22,7 +22,8 @@ func TestMessagesHaveLevelsAndStillReachNotify(t *testing.T) {
 			t.Errorf("got %s, want %s", &log, want)
 		}
 	}
-	if len(notified) != 2 || notified[1] != `group "billing": the breaker closed` {
-		t.Errorf("Notify got %q, want both messages", notified)
+	notices.NewLog(new(zerolog.Nop()), func(text string) { notified = append(notified, text) }).Info().Msg("not logged")
+	if len(notified) != 3 || notified[1] != `group "billing": the breaker closed` {
+		t.Errorf("Notify got %q, want all three messages", notified)
 	}
 }

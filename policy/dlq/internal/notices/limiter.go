@@ -7,7 +7,6 @@ import (
 	"time"
 
 	lru "github.com/hashicorp/golang-lru/v2"
-	"github.com/rs/zerolog"
 )
 
 // maxSubjects limits the subjects that a Limiter remembers.
@@ -40,7 +39,7 @@ func (l *Limiter) Allow(subject string, interval time.Duration) bool {
 }
 
 // Send logs an event, unless its message was logged within the interval.
-func (l *Limiter) Send(event *zerolog.Event, interval time.Duration, message string) {
+func (l *Limiter) Send(event Event, interval time.Duration, message string) {
 	if l.Allow(message, interval) {
 		event.Msg(message)
 	}

@@ -1,18 +1,66 @@
 package notices
 
 import (
-	"io"
+	"fmt"
 
 	"github.com/rs/zerolog"
 )
 
-// NewLog returns a logger that writes to log, and gives the text of each message to notify. Both may be nil.
-func NewLog(log *zerolog.Logger, notify func(string)) zerolog.Logger {
-	if log == nil {
-		log = new(zerolog.New(io.Discard))
-	}
-	if notify == nil {
-		return *log
-	}
-	return log.Hook(zerolog.HookFunc(func(_ *zerolog.Event, _ zerolog.Level, message string) { notify(message) }))
+// Log writes messages to a logger, and gives their text to a function. A hook of zerolog would miss the messages below
+// the program's global level. The zero value discards everything.
+type Log struct {
+	logger *zerolog.Logger
+	notify func(string)
 }
+
+// NewLog returns a Log. Both arguments may be nil.
+func NewLog(logger *zerolog.Logger, notify func(string)) Log {
+	return Log{logger: logger, notify: notify}
+}
+
+// WithLevel begins a message.
+func (l Log) WithLevel(level zerolog.Level) Event {
+	e := Event{notify: l.notify}
+	if l.logger != nil {
+		e.fields = l.logger.WithLevel(level)
+	}
+	return e
+}
+
+// Info begins a message that needs no action.
+func (l Log) Info() Event { return l.WithLevel(zerolog.InfoLevel) }
+
+// Warn begins a message about a problem that has lost nothing yet.
+func (l Log) Warn() Event { return l.WithLevel(zerolog.WarnLevel) }
+
+// Error begins a message about a loss, or about a problem that will not end by itself.
+func (l Log) Error() Event { return l.WithLevel(zerolog.ErrorLevel) }
+
+// Event is a message that has not been sent yet.
+type Event struct {
+	fields *zerolog.Event // its methods accept nil
+	notify func(string)
+}
+
+// Str adds a field.
+func (e Event) Str(key, value string) Event {
+	e.fields.Str(key, value)
+	return e
+}
+
+// Int adds a field.
+func (e Event) Int(key string, value int) Event {
+	e.fields.Int(key, value)
+	return e
+}
+
+// Msg sends the message.
+func (e Event) Msg(text string) {
+	e.fields.Msg(text)
+	if e.notify != nil {
+		e.notify(text)
+	}
+}
+
+// Msgf sends the message.
+func (e Event) Msgf(format string, args ...any) { e.Msg(fmt.Sprintf(format, args...)) }
