@@ -31,7 +31,7 @@ func (c *Controller) OnPolicyFailure(
 // OnPolicySuccess records that the policies have decided about delivered records, which may end the group's pause.
 func (c *Controller) OnPolicySuccess(req *policy.Request, decision *policy.Decision) {
 	if !req.RenewAck { // most policies have no work with a Renew, and the verdict on its records is still to come
-		c.pauses.RecordSuccess(req.GroupID, c.pauses.PassedRecords(req, decision))
+		c.pauses.RecordDecision(req, decision)
 	}
 }
 

@@ -6,15 +6,19 @@ import (
 	"github.com/ackproxy/ackproxy/policy"
 )
 
-// PassedRecords returns the records for RecordSuccess. If the request has skipped the policy that had failed, these are
-// only the records that it acknowledges: an Accept says nothing about a record whose Reject was withheld.
-func (g *Groups) PassedRecords(req *policy.Request, decision *policy.Decision) (passed []policy.Held) {
-	state, failedPolicy := g.State(req.GroupID)
+// RecordDecision records a decision without a failure. If the request has skipped the policy that had failed, only the
+// records that it acknowledges have passed: an Accept says nothing about a record whose Reject was withheld.
+func (g *Groups) RecordDecision(req *policy.Request, decision *policy.Decision) {
+	_, failedPolicy := g.State(req.GroupID)
 	isSkipped := func(step policy.Step) bool { return step.Policy == failedPolicy && step.Took == 0 }
-	if state == Running || !slices.ContainsFunc(decision.Trail, isSkipped) {
-		return req.Held
+	if failedPolicy != "" && slices.ContainsFunc(decision.Trail, isSkipped) {
+		g.recordPassed(req.GroupID, acknowledgedRecords(req, decision), false)
+		return
 	}
+	g.RecordSuccess(req.GroupID, req.Held)
+}
 
+func acknowledgedRecords(req *policy.Request, decision *policy.Decision) (passed []policy.Held) {
 	pieces := map[policy.PartitionID][]policy.Piece{}
 	for _, p := range decision.Partitions {
 		pieces[policy.PartitionID{Topic: p.TopicID, Index: p.Index}] = p.Pieces
