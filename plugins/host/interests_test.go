@@ -14,6 +14,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/codec"
 	"github.com/ackproxy/ackproxy/internal/testkit"
+	policyv1 "github.com/ackproxy/ackproxy/plugins/pluginpb/ackproxy/policy/v1"
 	"github.com/ackproxy/ackproxy/plugins/sdk"
 	"github.com/ackproxy/ackproxy/policy"
 )
@@ -161,4 +162,13 @@ func TestOnlyDeclaredTypesAreDecided(t *testing.T) {
 
 	p.Close()
 	expectCall("while the plugin is down", newChain(p), false)
+}
+
+func TestAssumedLimitRisesWithoutBuiltinObserver(t *testing.T) {
+	request := &policy.Request{Held: []policy.Held{{Acquired: []policy.Acquisition{{DeliveryCount: 7}}}}}
+	m := new(policyv1.Request)
+	fillDeliveryLimit(m, new(policy.DeliveryLimits), request)
+	if got := m.GetDeliveryLimit().GetCount(); got != 7 {
+		t.Errorf("got the limit %d, want 7", got)
+	}
 }
