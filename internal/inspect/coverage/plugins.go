@@ -68,3 +68,8 @@ func AcksOnly(stream string, from, to time.Time) Gap {
 	return newStreamGap(NoDeliveries, stream, "all deliveries that were not acknowledged, because a plugin wrote it",
 		from, to)
 }
+
+// OnlyInPluginLog returns the gap for a part of a superseded stream that the built-in log does not cover.
+func OnlyInPluginLog(stream string, from, to time.Time) Gap {
+	return newStreamGap(Dropped, stream, "the events that only the audit plugin's log has (read that log alone)", from, to)
+}

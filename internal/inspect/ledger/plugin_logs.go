@@ -2,6 +2,7 @@ package ledger
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
@@ -25,6 +26,43 @@ func (l *Ledger) SupersededStreams() map[string]bool {
 		}
 	}
 	return coverage.SupersededStreams(extents)
+}
+
+// GapsFromIgnoring returns the times in which only an ignored stream has events of a member. The other ledger has read
+// all streams. Two logs of a proxy differ that way if their retention differs.
+func (l *Ledger) GapsFromIgnoring(withAllStreams *Ledger) (gaps []coverage.Gap) {
+	covered := map[memberName]Span{}
+	for _, m := range l.members {
+		name := memberName{group: m.Group, id: m.ID}
+		covered[name] = extendSpan(covered[name], m.FirstSeen, m.LastSeen)
+	}
+
+	uncovered := map[string]Span{} // by stream
+	for _, m := range withAllStreams.members {
+		stream := m.Origin.ID
+		if !l.Options.IgnoredStreams[stream] || m.ID == Others {
+			continue
+		}
+		span := covered[memberName{group: m.Group, id: m.ID}]
+		if m.FirstSeen.Add(maxCopyDelay) < span.From {
+			uncovered[stream] = extendSpan(uncovered[stream], m.FirstSeen, min(m.LastSeen, span.From))
+		}
+		if m.LastSeen.Add(-maxCopyDelay) > span.To {
+			uncovered[stream] = extendSpan(uncovered[stream], max(m.FirstSeen, span.To), m.LastSeen)
+		}
+	}
+
+	for _, stream := range slices.Sorted(maps.Keys(uncovered)) {
+		gaps = append(gaps, coverage.OnlyInPluginLog(stream, TimeOf(uncovered[stream].From), TimeOf(uncovered[stream].To)))
+	}
+	return gaps
+}
+
+// maxCopyDelay is by how much the time of an event can differ between two logs.
+const maxCopyDelay = micros.Second
+
+func extendSpan(s Span, from, to micros.Time) Span {
+	return Span{From: min(cmp.Or(s.From, from), from), To: max(s.To, to)}
 }
 
 // HasPluginOutage reports whether an audit plugin may have missed events of a group in the period.

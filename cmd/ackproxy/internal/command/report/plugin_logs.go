@@ -33,5 +33,10 @@ func (o *options) analyzeLogWithoutCopies(cmd *cobra.Command) (*analysis, error)
 
 	cli.Warn(cmd)(both + ". Only the built-in log counts")
 	o.ignoredStreams = superseded
-	return o.analyzeLog(cmd)
+	defer func() { o.ignoredStreams = nil }() // a later look compares the logs again
+	builtin, err := o.analyzeLog(cmd)
+	if err == nil {
+		builtin.external.Lacks = append(builtin.external.Lacks, builtin.GapsFromIgnoring(a.Ledger)...)
+	}
+	return builtin, err
 }

@@ -155,6 +155,13 @@ func TestBuiltinLogTakesPrecedence(t *testing.T) {
 		t.Errorf("with a pipe: got %d deliveries, want %d", got.Delivered, want.Topics[0].Delivered)
 	}
 
+	for _, part := range [][]string{lines[:6], lines[44:]} {
+		got := reportOn(t, "", write(t, "part.jsonl", strings.Join(part, "")), write(t, "all.jsonl", logs["complete"]))
+		if checks := fmt.Sprint(got.Checks); strings.Contains(checks, ":ok") {
+			t.Errorf("with %d built-in events: got %s, want no ok, because only the plugin's log has the loss", len(part), checks)
+		}
+	}
+
 	namesake := strings.NewReplacer("member-of-pod", "another", "billing", "shipping").Replace(logs["complete"])
 	if got := reportOn(t, "", builtin, write(t, "other.jsonl", namesake)); len(got.Topics) != 2 {
 		t.Errorf("with another proxy of the same name: got %d groups, want 2", len(got.Topics))
