@@ -100,3 +100,18 @@ func TestOnlyABypassingMemberEndsTheExcuseForHoles(t *testing.T) {
 		})
 	}
 }
+
+func TestCompactionExcusesHolesOfThePast(t *testing.T) {
+	t.Parallel()
+	q := newSteadyQueue()
+	q.next += 10
+	q.flow(100)
+	for policy, want := range map[string]int64{"delete": 10, "compact": 0} {
+		a := New(ledger.Options{Until: Time(150)})
+		addAll(a, []byte(q.String()))
+		facts := ledger.ExternalFacts{TopicConfigs: map[string]sharelag.Config{"orders": {"cleanup.policy": policy}}}
+		if got := a.Snapshot(facts).Topics[0].Balance.Unseen; got != want || a.HasUnseenOffsets(facts) != (want > 0) {
+			t.Errorf("%s: got %d unseen offsets, and HasUnseenOffsets %v; want %d", policy, got, a.HasUnseenOffsets(facts), want)
+		}
+	}
+}

@@ -78,6 +78,8 @@ func findRecordsPassedWithoutDelivery(v *ledger.View, t *ledger.Topic) ruleResul
 	}
 
 	switch g := v.BrokerGroup(t); {
+	case g == nil && v.TopicConfigs != nil:
+		f.addEvidence("Without --until, the brokers can tell whether the topic still has them.")
 	case g == nil:
 		f.Evidence = append(f.Evidence, "With --upstream, the brokers can tell whether the topic still has them.")
 	case f.Causes[ledger.CauseNotLogged] == 0:
