@@ -59,6 +59,7 @@ func clientsReject(t *testing.T, c *kafka.Cluster, kinds []client.Kind) {
 			}
 		}
 	}
+	wantHealthyProxy(t, p)
 	last := releaseToTheEnd(t, ctx, c, p.Bootstrap(), name)
 	want[last+" 0 0"]++
 	program, err := gateway.Program()

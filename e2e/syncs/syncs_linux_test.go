@@ -92,6 +92,9 @@ func (r requirement) check(t *testing.T, calls string) {
 			side, searched = "before", calls[:match[0]]
 		}
 		path := string(pattern.ExpandString(nil, r.before+r.after, calls, match))
+		// A later sync of the directory comes too late for the next dead letter in it.
+		nextAppend := regexp.MustCompile(`fsync\(\d+<` + regexp.QuoteMeta(path) + `/.*\.spool>`)
+		searched = nextAppend.Split(searched, 2)[0]
 		if !regexp.MustCompile(`fsync\(\d+<` + regexp.QuoteMeta(path) + `>`).MatchString(searched) {
 			call, _, _ := strings.Cut(calls[match[0]:], "\n")
 			t.Errorf("got no sync of %s %s %s, want one", path, side, call)
