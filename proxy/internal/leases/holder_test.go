@@ -157,3 +157,17 @@ func TestLeasesOfSeveralConnectionsAreMerged(t *testing.T) {
 		}
 	}
 }
+
+func TestAnotherUserOfAConnectionInheritsNoLeases(t *testing.T) {
+	s := New(1<<20, nil)
+	m := fetched(s, clientOf(policy.Principal{Name: "User:alice"}, "a:9092"), Range{0, 9, 1})
+	next := answer(s.now(), Delivery{at, []Range{{10, 19, 1}}, records(10, 19, 0)})
+	next.Client = clientOf(policy.Principal{Name: "User:carol"}, "a:9092")
+	m.RecordDeliveries(next)
+
+	for offset, want := range map[int64]bool{3: false, 13: true} {
+		if _, err := m.Holder(next.Client).Record(at.Topic, at.Index, offset); (err == nil) != want {
+			t.Errorf("offset %d: got the error %v, want the record: %v", offset, err, want)
+		}
+	}
+}
