@@ -179,12 +179,12 @@ func (f *checkFlags) buildTrials(cmd *cobra.Command, file string, names []string
 
 		found = append(found, p.Name)
 		if canTry {
-			limit := cmp.Or(c.Audit.DeliveryLimits[f.traffic.group], c.Audit.DeliveryLimit)
+			f.traffic.deliveryLimit = cmp.Or(c.Audit.DeliveryLimits[f.traffic.group], c.Audit.DeliveryLimit)
 			trials = append(trials, trial{
-				policy:        p,
-				traffic:       &f.traffic,
-				deliveryLimit: limit,
-				instance:      c.Audit.Instance,
+				policy:      p,
+				traffic:     &f.traffic,
+				groupLimits: c.Audit.DeliveryLimits,
+				instance:    c.Audit.Instance,
 			})
 		} else if len(names) > 0 {
 			return nil, cli.UsageErrorf("%s is a built-in policy, not a plugin", p.Name)

@@ -1,6 +1,7 @@
 package plugins
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net"
@@ -45,6 +46,8 @@ var afterRenew = ackSample{
 
 // traffic says who sends the samples, and how often.
 type traffic struct {
+	deliveryLimit int // as configured for the group; 0: the default
+
 	topic, group, clientID, principal, value string
 	// delivery count of each record; 0: the proxy does not see the delivery
 	deliveries int16
@@ -71,9 +74,10 @@ type broker struct {
 }
 
 func startBroker(t *traffic) (b *broker, err error) {
+	limit := cmp.Or(t.deliveryLimit, policy.DefaultDeliveryLimit)
 	opts := []kfake.Opt{kfake.NumBrokers(1), kfake.SeedTopics(1, t.topic),
 		kfake.BrokerConfigs(map[string]string{
-			"group.share.delivery.count.limit": strconv.Itoa(max(policy.DefaultDeliveryLimit, int(t.deliveries))),
+			"group.share.delivery.count.limit": strconv.Itoa(max(limit, int(t.deliveries))),
 		})}
 	if t.saslUser() != "" {
 		opts = append(opts, kfake.EnableSASL(), kfake.Superuser("PLAIN", t.saslUser(), password))

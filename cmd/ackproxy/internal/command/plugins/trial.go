@@ -23,10 +23,10 @@ import (
 
 // trial is the test of one plugin, or of rules.
 type trial struct {
-	policy        config.Policy
-	traffic       *traffic
-	deliveryLimit int    // as configured for the group; 0: the default
-	instance      string // the name of the proxy, as configured
+	policy      config.Policy
+	traffic     *traffic
+	groupLimits map[string]int // audit.delivery_limits
+	instance    string         // the name of the proxy, as configured
 
 	report    *trialReport
 	broker    *broker
@@ -151,7 +151,8 @@ func (t *trial) startProxy(ctx context.Context, dir string, printed io.Writer) (
 
 	c := app.EmbeddedConfig([]string{t.broker.address()}, nil)
 	c.Audit.Sinks = nil
-	c.Audit.DeliveryLimit = cmp.Or(t.deliveryLimit, c.Audit.DeliveryLimit)
+	c.Audit.DeliveryLimit = cmp.Or(t.traffic.deliveryLimit, c.Audit.DeliveryLimit)
+	c.Audit.DeliveryLimits = t.groupLimits
 	c.State.Dir = dir
 	c.Policies = []config.Policy{p}
 
