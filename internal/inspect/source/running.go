@@ -125,7 +125,10 @@ func findLogFilesWithStream(log string, stream []byte) ([]string, error) {
 		names = append(names, n.path)
 	}
 
-	if len(stream) == 0 || !filesContainStream(names, stream) {
+	if len(stream) == 0 { // the proxy has no main log, so the file is a policy's
+		return nil, fmt.Errorf("it writes to %s: add that file to the command", log)
+	}
+	if !filesContainStream(names, stream) {
 		return nil, fmt.Errorf("%s on this machine has no audit event of that process", log)
 	}
 

@@ -15,7 +15,7 @@ import (
 // serveAuditSinkLocations says where the audit log is. The caller reads it there, with its own rights.
 func (a *App) serveAuditSinkLocations(w http.ResponseWriter, _ *http.Request) {
 	var places source.Sinks
-	for _, s := range a.config.Audit.Sinks {
+	for _, s := range a.config.SinksForReaders() {
 		switch s.Type {
 		case audit.File:
 			places.Files = appendIfRegularFile(places.Files, s.Path)

@@ -44,3 +44,13 @@ func TestUnsentLinesGoToStandardOutput(t *testing.T) {
 	}
 	p.AwaitLogLine("error", "copied to standard output")
 }
+
+func TestReadersFindTheLogOfAPolicy(t *testing.T) {
+	t.Parallel()
+	config := clitest.ConfigFile(t,
+		"audit: {sinks: []}\npolicies: [{name: copy, builtin: audit, config: {sinks: [{type: file, path: copy.jsonl}]}}]")
+	p := clitest.Start(t, "-c", config, "--upstream", clitest.Cluster(t))
+	if _, body := p.Get("/sinks"); !strings.Contains(body, `/copy.jsonl"]}`) {
+		t.Errorf("got %s, want the policy's file", body)
+	}
+}

@@ -1,0 +1,17 @@
+package config
+
+import "github.com/ackproxy/ackproxy/policy/audit"
+
+// SinksForReaders returns the sinks of the main audit log, or if it has none, those of the first audit policy.
+func (c *Config) SinksForReaders() []audit.Sink {
+	if len(c.Audit.Sinks) > 0 {
+		return c.Audit.Sinks
+	}
+	for _, p := range c.Policies {
+		if p.Implementation() == "audit" {
+			sinks, _ := audit.ReadConfig(p.Config) // it was checked when it was loaded
+			return sinks
+		}
+	}
+	return nil
+}
