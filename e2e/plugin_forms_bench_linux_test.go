@@ -17,7 +17,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
-// BenchmarkStockPlugins compares the CPU time of audit, endpoints and dlq as stock plugins with that of the built-in
+// BenchmarkStockPlugins compares the CPU time of audit, endpoints and dlq as stock plugins with the CPU time of the built-in
 // policies. It counts all processes of a proxy. Both proxies run side by side, on one topic.
 //
 //	go test ./e2e -run '^$' -bench StockPlugins -benchtime 30x

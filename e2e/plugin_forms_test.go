@@ -208,7 +208,7 @@ func (r *formRig) collectEvents() {
 		e, err := event.Parse(line)
 		noError(r, err)
 		if strings.HasSuffix(e.Stream.ID, "-plugin") != (r.form == "stock") {
-			r.Fatalf("got the stream %s, want only that of a plugin to end with -plugin", e.Stream.ID)
+			r.Fatalf("got the stream %s, want only a plugin's stream to end with -plugin", e.Stream.ID)
 		}
 		if e.Type != event.TypeControl && e.Type != event.TypeRequests {
 			counts[e.Type]++

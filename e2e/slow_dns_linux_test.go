@@ -73,7 +73,7 @@ func TestSlowDNS(t *testing.T) {
 			r.setFault(silentFirstServer)
 			oldAddress.CloseConnections()
 		})
-		t.Logf("%d connections to the old address, with those of direct consumers", oldAddress.Connections()-before)
+		t.Logf("%d connections to the old address, including the direct consumers' connections", oldAddress.Connections()-before)
 		if log := r.sidecars[0].Logs(1000); strings.Contains(log, "DNS no longer has") {
 			t.Errorf("want no connection of the proxy to the expired address, got\n%s", log)
 		}

@@ -2,7 +2,7 @@ package config
 
 import "github.com/ackproxy/ackproxy/policy/audit"
 
-// SinksForReaders returns the sinks of the main audit log, or if it has none, those of the first audit policy.
+// SinksForReaders returns the sinks of the main audit log, or else the sinks of the first audit policy.
 func (c *Config) SinksForReaders() []audit.Sink {
 	if len(c.Audit.Sinks) > 0 {
 		return c.Audit.Sinks
