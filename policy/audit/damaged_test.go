@@ -19,6 +19,8 @@ func wantOneDamagedRecord(t *testing.T, out *buffer, wantAcks int) {
 	}
 }
 
+func lastUsedByte(file []byte) int { return len(bytes.TrimRight(file, "\x00")) - 1 }
+
 func TestDamagedJournalRecordIsAGap(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -28,19 +30,29 @@ func TestDamagedJournalRecordIsAGap(t *testing.T) {
 	intend(a, accept(t, 1))
 	intend(a, accept(t, 2))
 
-	for wantAcks, damage := range map[int]func([]byte){
-		0: func(file []byte) { clear(file) },
-		1: func(file []byte) { file[len(bytes.TrimRight(file, "\x00"))-1]++ },
+	for name, c := range map[string]struct {
+		damage   func([]byte) []byte
+		wantAcks int
+	}{
+		"zeros":             {damage: func(file []byte) []byte { return make([]byte, len(file)) }},
+		"empty":             {damage: func([]byte) []byte { return nil }},
+		"cut in the header": {damage: func(file []byte) []byte { return file[:10] }},
+		"cut in a record":   {damage: func(file []byte) []byte { return file[:lastUsedByte(file)] }, wantAcks: 1},
+		"one wrong byte": {wantAcks: 1, damage: func(file []byte) []byte {
+			file[lastUsedByte(file)]++
+			return file
+		}},
 	} {
-		copied := crashed(t, dir)
-		path := filepath.Join(copied, "audit", "audit", "records")
-		file, _ := os.ReadFile(path)
-		damage(file)
-		os.WriteFile(path, file, 0o600)
+		t.Run(name, func(t *testing.T) {
+			copied := crashed(t, dir)
+			path := filepath.Join(copied, "audit", "audit", "records")
+			file, _ := os.ReadFile(path)
+			os.WriteFile(path, c.damage(file), 0o600)
 
-		var out buffer
-		stop(t, opened(t, Config{StateDir: copied, Sinks: []Sink{{Type: Writer, W: &out}}, OnError: func(error) {}}))
-		wantOneDamagedRecord(t, &out, wantAcks)
+			var out buffer
+			stop(t, opened(t, Config{StateDir: copied, Sinks: []Sink{{Type: Writer, W: &out}}, OnError: func(error) {}}))
+			wantOneDamagedRecord(t, &out, c.wantAcks)
+		})
 	}
 }
 

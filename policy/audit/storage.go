@@ -176,7 +176,7 @@ func collectRecoveredRecords(l *journal.Leftovers, outputs []*sinkOutput, now ti
 		}
 	}
 
-	if damaged > 0 || l.IsHeaderDamaged {
+	if damaged > 0 || l.IsFileDamaged {
 		gap := tally.UnreadableRecords(max(damaged, 1), now)
 		records = append(records, record.AppendGap(nil, &gap, now))
 	}

@@ -91,9 +91,8 @@ func hasUnfinishedWork(path string) bool {
 	entries, _ := os.ReadDir(path) // lockAndSwitchTo reports errors
 	return slices.ContainsFunc(entries, func(e fs.DirEntry) bool {
 		info, err := e.Info()
-		isRecordFile := e.Name() == recordsName || e.Name() == legacyName
-		hasContent := err == nil && info.Size() > 0
-		return e.IsDir() || (isRecordFile && hasContent)
+		hasLegacyIntents := e.Name() == legacyName && err == nil && info.Size() > 0
+		return e.IsDir() || e.Name() == recordsName || hasLegacyIntents
 	})
 }
 

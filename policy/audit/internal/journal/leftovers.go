@@ -19,7 +19,7 @@ type Leftovers struct {
 	Unsaved Unsaved
 	Intents [][]byte // from a release that kept them as lines, oldest first
 
-	IsHeaderDamaged bool // any number of records may be gone
+	IsFileDamaged bool // any number of records may be gone
 }
 
 // Leftover is a record whose lines were not known to be safe in every sink.
@@ -39,7 +39,7 @@ func (d *Dir) ReadLeftovers() (*Leftovers, error) {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
-	if len(content) > 0 {
+	if err == nil {
 		if err := d.parseRecordFile(content, l); err != nil {
 			return nil, err
 		}
@@ -69,11 +69,18 @@ func (d *Dir) parseRecordFile(content []byte, leftovers *Leftovers) error {
 			"%s is from a newer release and is left untouched (run that release, or move the directory away)",
 			d.Path(recordsName))
 	default:
-		d.report(fmt.Errorf("%s is damaged, as after a power cut: the last audit events before it may be lost",
-			d.Path(recordsName)))
 		settled = math.MaxUint64 // most records with a line are long over
 		leftovers.Stream = "unknown"
-		leftovers.IsHeaderDamaged = true
+		leftovers.IsFileDamaged = true
+	}
+
+	// A full disk can stop the growth of the file halfway, but not within a block.
+	if len(content) < growBy || len(content)%blockSize != 0 {
+		leftovers.IsFileDamaged = true
+	}
+	if leftovers.IsFileDamaged {
+		d.report(fmt.Errorf("%s is damaged, as after a power cut: the last audit events before it may be lost",
+			d.Path(recordsName)))
 	}
 
 	type place struct{ number, index uint64 }
