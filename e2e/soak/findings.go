@@ -12,14 +12,19 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"github.com/ackproxy/ackproxy/e2e/client"
 	"github.com/ackproxy/ackproxy/internal/inspect/findings"
 )
 
 // A report names pauses from 10 s on. A ledger has the times of acknowledgements, not of deliveries, so both bounds have a margin.
 const (
-	mustBeNamed = 12 * time.Second
-	mayBeNamed  = 8 * time.Second
+	pauseMargin = 2 * time.Second
+	mustBeNamed = 10*time.Second + pauseMargin
+	mayBeNamed  = 10*time.Second - pauseMargin
 )
+
+// alwaysNamed is the length from which a report has no excuse for omitting a pause.
+const alwaysNamed = 20 * time.Second
 
 // pause stands for a pause that a report lists, with or without a finding.
 const pause findings.Kind = "pause"
@@ -82,30 +87,54 @@ func namesPause(f findings.Finding, m *member, p period) bool {
 	return f.Group == m.Group && aboutWork && inPeriod
 }
 
+// mayBeChance reports whether a short pause has room for fewer than ten of the deliveries that were usual before a time.
+// A report omits such a pause, because random arrivals cause it too. On a busy machine, deliveries are fewer and larger.
+func mayBeChance(length time.Duration, deliveries []client.Event, before time.Time) bool {
+	var flowed time.Duration
+	var intervals int
+	last := map[int32]time.Time{}
+	byTime := func(a, b client.Event) int { return a.At.Compare(b.At) }
+	for _, delivery := range slices.SortedFunc(slices.Values(deliveries), byTime) {
+		interval := delivery.At.Sub(last[delivery.Partition])
+		last[delivery.Partition] = delivery.At
+		if delivery.At.Before(before) && interval < mayBeNamed {
+			flowed += interval
+			intervals++
+		}
+	}
+
+	usualInterval := flowed / time.Duration(max(intervals, 1))
+	return length < alwaysNamed && length-pauseMargin < 10*usualInterval
+}
+
 // printStalls holds the findings of the whole run against the ledgers. It reports whether each long pause of a proxied
 // member has a finding, and each stall in a finding has happened.
 func (r *rig) printStalls(out io.Writer, periods []period, e *evidence, all []findings.Finding) (ok bool) {
 	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	defer table.Flush()
-	fmt.Fprintf(table, "\nFAULT\tPAUSED %v\tNOT NAMED\tSPLIT\tNAMED AS\n", mustBeNamed)
+	fmt.Fprintf(table, "\nFAULT\tPAUSED %v\tNOT NAMED\tSPLIT\tFEW DELIVERIES\tNAMED AS\n", mustBeNamed)
 	ok = true
 	for _, p := range periods {
 		var named []findings.Finding
-		var unnamed, split []string
+		var unnamed, split, sparse []string
 		for _, m := range r.all {
-			if m.path == direct || p.measure == onPurpose || longestPause(m.acks(), p) < mustBeNamed {
+			length := longestPause(m.acks(), p)
+			if m.path == direct || p.measure == onPurpose || length < mustBeNamed {
 				continue
 			}
 			if i := slices.IndexFunc(all, func(f findings.Finding) bool { return namesPause(f, m, p) }); i >= 0 {
 				named = append(named, all[i])
 			} else if e.splitsPause(m, p) {
 				split = append(split, m.Group)
+			} else if mayBeChance(length, e.deliveries[m.Group], p.from) {
+				sparse = append(sparse, m.Group)
 			} else {
 				unnamed = append(unnamed, m.Group)
 			}
 		}
 		ok = ok && unnamed == nil
-		fmt.Fprintf(table, "%s\t%d\t%s\t%s\t%s\n", p.title(), len(named)+len(unnamed)+len(split), strings.Join(unnamed, " "), strings.Join(split, " "), summarize(named))
+		fmt.Fprintf(table, "%s\t%d\t%s\t%s\t%s\t%s\n", p.title(), len(named)+len(unnamed)+len(split)+len(sparse),
+			strings.Join(unnamed, " "), strings.Join(split, " "), strings.Join(sparse, " "), summarize(named))
 	}
 	for _, m := range r.all {
 		for _, f := range all {

@@ -27,11 +27,12 @@ type groupRecord struct {
 
 // evidence is what Kafka has stored at the end of a run.
 type evidence struct {
-	produced map[client.Record]time.Time
-	audited  map[groupRecord][]string // the types that the audit lines say were asked
-	letters  map[groupRecord]bool
-	changes  map[groupRecord]change
-	dropped  map[string][]client.Event // by group: the deliveries that ended with their connection
+	produced   map[client.Record]time.Time
+	audited    map[groupRecord][]string // the types that the audit lines say were asked
+	letters    map[groupRecord]bool
+	changes    map[groupRecord]change
+	dropped    map[string][]client.Event // by group: the deliveries that ended with their connection
+	deliveries map[string][]client.Event // by group: one for each partition of a fetch response with records
 }
 
 // finish lets the members settle all records, stops them and the proxies, and reads the topics.
@@ -41,6 +42,7 @@ func (r *rig) finish(ctx context.Context) (e *evidence, err error) {
 	defer cancel()
 	e = &evidence{audited: map[groupRecord][]string{}, letters: map[groupRecord]bool{}, changes: map[groupRecord]change{}}
 	e.dropped = map[string][]client.Event{}
+	e.deliveries = map[string][]client.Event{}
 	e.produced, err = r.producer.stop(ctx)
 	if err != nil {
 		return nil, err
@@ -81,6 +83,7 @@ func (e *evidence) readAudit(ctx context.Context, bootstrap, file string) error 
 		}
 		e.addChanges(line)
 		e.addDropped(line)
+		e.addDelivery(line)
 		for _, asked := range line.Ack.Asked {
 			for offset := asked.First; offset <= asked.Last; offset++ {
 				key := groupRecord{line.Target.Group, client.Record{Partition: line.Target.Partition, Offset: int64(offset)}}
@@ -116,12 +119,19 @@ func (e *evidence) addDropped(line *event.Event) {
 	}
 }
 
+func (e *evidence) addDelivery(line *event.Event) {
+	if line.Type == event.TypeAcquire {
+		group := line.Target.Group
+		e.deliveries[group] = append(e.deliveries[group], client.Event{Partition: line.Target.Partition, At: line.At()})
+	}
+}
+
 // splitsPause reports whether a short pause in a member's ledger was two shorter ones in its deliveries, which a report does not name.
 // The ledger lacks an answer that came after the member had hung up.
 func (e *evidence) splitsPause(m *member, p period) bool {
 	all := slices.Concat(m.acks(), e.dropped[m.Group])
 	slices.SortFunc(all, func(a, b client.Event) int { return a.At.Compare(b.At) })
-	return longestPause(m.acks(), p) < 20*time.Second && longestPause(all, p) < mustBeNamed
+	return longestPause(m.acks(), p) < alwaysNamed && longestPause(all, p) < mustBeNamed
 }
 
 func (e *evidence) readLetters(ctx context.Context, bootstrap string) error {

@@ -114,6 +114,20 @@ func TestPollingOnAScheduleIsNoPause(t *testing.T) {
 	expect(t, q.Log, ledger.Options{Since: Time(300)}, ledger.ExternalFacts{}, "")
 }
 
+func TestPauseNeedsTenMissedDeliveries(t *testing.T) {
+	t.Parallel()
+	for length, want := range map[float64]int{14: 0, 17: 1} {
+		q := &steadyQueue{Consumer: (&Log{Lock: 60}).Member("pod-a")}
+		for range 75 {
+			q.resume(1.6, 2)
+		}
+		q.resume(length, 20)
+		if got := reportOn(q.String(), ledger.Options{}, ledger.ExternalFacts{}).Topics[0].Pauses; len(got) != want {
+			t.Errorf("%v s without a delivery: got the pauses %+v, want %d", length, got, want)
+		}
+	}
+}
+
 func TestStallInAnyPeriod(t *testing.T) {
 	t.Parallel()
 	q := newSteadyQueue()
