@@ -123,8 +123,6 @@ func (q *queue) acknowledge(done, held holder) {
 		partition.Batches.Append(codec.AckBatch{FirstOffset: a.First, LastOffset: a.Last, Types: []byte{byte(ack)}})
 	}
 
-	var topic codec.AckTopic
-	topic.Partitions.Append(partition)
 	r := &policy.Request{
 		GroupID:      []byte("billing"),
 		SessionEpoch: 1,
@@ -133,7 +131,7 @@ func (q *queue) acknowledge(done, held holder) {
 		Received:     time.Now(),
 	}
 
-	r.Topics.Append(topic)
+	r.Topics = behindOtherPartitions(partition)
 	name := func(codec.UUID) (string, bool) { return "orders", true }
 	if !q.chain.Ignores(r, name) {
 		time.Sleep(q.chain.Decide(q.Context(), r, name).DelayForward)

@@ -128,14 +128,29 @@ func request(types string, count int16) *policy.Request {
 	}
 }
 
-func topics(batch codec.AckBatch) (all codec.Array[codec.AckTopic]) {
+func topics(batch codec.AckBatch) codec.Array[codec.AckTopic] {
 	var partition codec.AckPartition
 	partition.Batches.Append(batch)
+	return behindOtherPartitions(partition)
+}
+
+// behindOtherPartitions puts another topic and another partition first, with a gap each. So a test fails if the code
+// looks only at the beginning of a request.
+func behindOtherPartitions(partition codec.AckPartition) (all codec.Array[codec.AckTopic]) {
+	otherPartition := codec.AckPartition{PartitionIndex: 99}
+	otherPartition.Batches.Append(codec.AckBatch{Types: []byte{byte(policy.Gap)}})
+	otherTopic := codec.AckTopic{TopicID: codec.UUID{99}}
+	otherTopic.Partitions.Append(otherPartition)
+	all.Append(otherTopic)
+
 	var topic codec.AckTopic
+	topic.Partitions.Append(otherPartition)
 	topic.Partitions.Append(partition)
 	all.Append(topic)
 	return all
 }
+
+func piecesOf(d *policy.Decision) []policy.Piece { return d.Partitions[len(d.Partitions)-1].Pieces }
 
 // decide also checks that the shortcut for requests that match no rule hides nothing.
 func (r *rig) decide(q *policy.Request) *policy.Decision {
@@ -152,7 +167,7 @@ func (r *rig) decide(q *policy.Request) *policy.Decision {
 }
 
 func forwarded(d *policy.Decision) (types string) {
-	for _, p := range d.Partitions[0].Pieces {
+	for _, p := range piecesOf(d) {
 		types += strings.Repeat(string(letters[p.Forwarded]), int(p.Last-p.First+1))
 	}
 	return types
@@ -182,9 +197,15 @@ func TestMatch(t *testing.T) {
 		"api: ShareAcknowledge":              "jjjaj",
 		"api: ShareFetch, everything: true":  "lllal",
 	} {
-		r := newRig(t, strings.Replace(retry, "reject", "reject, "+conditions, 1), Options{})
+		config := strings.Replace(retry, "reject", "reject, "+conditions, 1)
+		r := newRig(t, config, Options{})
 		if got := forwarded(r.decide(request("jjjaj", 2))); got != want {
 			t.Errorf("%s: forwarded %s, want %s", conditions, got, want)
+		}
+		const earlierRule = "[{name: earlier, match: {type: reject}, do: {delay: 1s}, dry_run: true}, "
+		second := newRig(t, strings.Replace(config, "[", earlierRule, 1), Options{})
+		if got := forwarded(second.decide(request("jjjaj", 2))); got != want {
+			t.Errorf("%s in a later rule: forwarded %s, want %s", conditions, got, want)
 		}
 		if reads := strings.Contains(conditions, "key") ||
 			strings.Contains(conditions, "header"); r.chain.ReadsRecords() != reads {
@@ -215,7 +236,7 @@ func TestFirstRuleDecidesAndDryRunsGoOn(t *testing.T) {
 		d.DryRuns[i].Reason = ""
 	}
 
-	if forwarded(d) != "jljj" || d.Partitions[0].Pieces[0].Rule != "rest" || len(d.DryRuns) != 1 ||
+	if forwarded(d) != "jljj" || piecesOf(d)[0].Rule != "rest" || len(d.DryRuns) != 1 ||
 		d.DryRuns[0] != want {
 		t.Errorf("decision: got %+v, want jljj by the rule rest, and the dry run %+v", d, want)
 	}
@@ -250,7 +271,7 @@ func TestClaimsHaveNoEffect(t *testing.T) {
 	q := request("jj", 1)
 	q.Topics = topics(codec.AckBatch{LastOffset: math.MaxInt64 - 1, Types: []byte{byte(policy.Reject)}})
 
-	if pieces := r.decide(q).Partitions[0].Pieces; len(pieces) != 2 || pieces[0].Last != 1 ||
+	if pieces := piecesOf(r.decide(q)); len(pieces) != 2 || pieces[0].Last != 1 ||
 		pieces[1].Forwarded != policy.Reject {
 		t.Errorf("pieces: got %+v, want offsets up to 1, and the rest still rejected", pieces)
 	}
@@ -346,6 +367,17 @@ func TestDelay(t *testing.T) {
 			count:  3,
 			change: own(28 * time.Second),
 			want:   900 * time.Millisecond,
+		},
+		"little lock left in a later range": {
+			types: "ll",
+			count: 3,
+			change: func(q *policy.Request) {
+				first := q.Held[0].Acquired[0]
+				second := aged(first, 28*time.Second)
+				first.Last, second.First = 0, 1
+				q.Held[0].Acquired = holder{first, second}
+			},
+			want: 900 * time.Millisecond,
 		},
 		"lock is over":                {types: "l", count: 1, change: own(31 * time.Second)},
 		"others near half the lock":   {types: "l", count: 3, change: other(14 * time.Second), want: time.Second},

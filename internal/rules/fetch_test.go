@@ -106,6 +106,13 @@ func TestFetchLimits(t *testing.T) {
 
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, config, Options{Instance: "pod-a"})
+		if got := r.rules.Status().InForce; len(got) != 7 {
+			t.Errorf("the status has the rules %+v, want all but the two of another proxy", got)
+		}
+		if got := r.rules.LimitsOn(nil, "labels"); len(got) != 1 {
+			t.Errorf("the limits of the last rule's group are %v, want its pause", got)
+		}
+
 		first := r.rules.FetchLimits(nil, request("a", 1))
 		for _, want := range []string{
 			"group slow slow pod+leave dry+leave; true l true", "slow slow pod+leave dry+leave; true j false",

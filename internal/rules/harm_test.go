@@ -11,6 +11,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/prometheus/client_golang/prometheus/testutil"
+
 	"github.com/ackproxy/ackproxy/internal/wiring"
 	"github.com/ackproxy/ackproxy/policy"
 )
@@ -86,6 +88,11 @@ func TestReloadWarnsOfLosses(t *testing.T) {
 		"no dlq":    {Options{}, noRetries, "are lost"},
 		"dlq":       {Options{DLQ: DLQSupport{OnReject: true}}, noRetries, ""},
 		"a dry run": {Options{DryRun: true}, noRetries, ""},
+		"a later rule": {
+			Options{},
+			strings.Replace(noRetries, "[", "[{name: wait, match: {type: reject}, do: {delay: 1s}}, ", 1),
+			"are lost",
+		},
 		"dlq cannot infer": {
 			Options{DLQ: DLQSupport{OnReject: true, ToInfer: "give dlq a source"}},
 			retry,
@@ -111,8 +118,8 @@ func TestRetriesOutlastTheirRule(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		path, config := fileConfig(t, `rules:
-- {name: retry, match: {group: billing, type: reject, header: {tenant: acme}, delivery_count: 1, proxy: another}, do: {change: release}}
 - {name: dry, match: {type: reject}, do: {change: release}, dry_run: true}
+- {name: retry, match: {group: billing, type: reject, header: {tenant: acme}, delivery_count: 1, proxy: another}, do: {change: release}}
 - {name: wait, match: {type: [reject, release]}, do: {delay: 1s}}`)
 
 		r := newRig(t, config, Options{})
@@ -141,6 +148,7 @@ func TestRetriesOutlastTheirRule(t *testing.T) {
 
 		const want = "true false true false "
 		before := retried()
+		seriesBefore := testutil.CollectAndCount(r.rules.recordsTotal)
 		write(t, path, "rules: []")
 		time.Sleep(time.Minute)
 		soon := retried()
@@ -149,6 +157,9 @@ func TestRetriesOutlastTheirRule(t *testing.T) {
 		if late := retried(); before != want || soon != want || strings.Contains(late, "true") {
 			t.Errorf("with the rule %q, soon after it %q, and later %q; want %q twice, and then none",
 				before, soon, late, want)
+		}
+		if n := testutil.CollectAndCount(r.rules.recordsTotal); seriesBefore != 3 || n != 0 {
+			t.Errorf("got %d series with the rules and %d without them, want 3 and 0", seriesBefore, n)
 		}
 	})
 }

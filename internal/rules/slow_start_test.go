@@ -98,9 +98,11 @@ func TestEditedCapStartsNoSlowStart(t *testing.T) {
 	})
 }
 
+// writeRule writes a rule behind the rule of another group.
 func writeRule(t *testing.T, path, rule string) {
+	const earlier = "{name: earlier, match: {group: labels, type: fetch}, do: {pause: true}, until: 1999-12-31T23:30:00Z}"
 	if rule != "" {
-		rule = "{name: x, " + rule + "}"
+		rule = earlier + ", {name: x, " + rule + "}"
 	}
 	if err := os.WriteFile(path, []byte("rules: ["+rule+"]"), 0o600); err != nil {
 		t.Fatal(err)

@@ -7,7 +7,7 @@ func TestWordingOfReasons(t *testing.T) {
 	t.Parallel()
 	const config = "rules: [{name: retry, match: {type: reject}, do: {change: release}}]"
 	d := newRig(t, config, Options{}).decide(request("j", 1))
-	if got, want := d.Partitions[0].Pieces[0].Reason, "rule retry"; got != want {
+	if got, want := piecesOf(d)[0].Reason, "rule retry"; got != want {
 		t.Errorf("the reason is %q, want %q", got, want)
 	}
 }
