@@ -23,11 +23,12 @@ func TestMoreThanMaxLetters(t *testing.T) {
 
 		r.start(map[string]any{"max_letters": 10})
 		r.keep(25)
-		q := r.request(5, reject(0, 24))
-		q.Partitions = append(q.Partitions, q.Partitions[0])
-		q.Partitions[1].Index = 2
 
-		v := r.decide(q)
+		v := r.decide(inTwoPartitions(r.request(5, reject(0, 24))))
+		if n := value(r.policy.metrics.offsetsByState[stateProduced]) +
+			value(r.policy.metrics.offsetsByState[stateSpooled]); n != 50 {
+			t.Errorf("counted dead letters: got %v, want 50", n)
+		}
 		if results(v) != "50 "+result || len(v.DeadLetters) != 2 || v.DeadLetters[1].Last != 24 {
 			t.Fatalf("verdict: got %+v, want 50 %s in two ranges, the second up to offset 24", v, result)
 		}
@@ -47,16 +48,20 @@ func TestRetrySkipsWrittenLetters(t *testing.T) {
 		r.start(map[string]any{"unavailable": "on_failure", "on_failure": []string{"withhold"}})
 		r.keep(15)
 
-		if v := r.decide(r.request(1, reject(0, 24))); results(v) != "15 produced, withheld" {
-			t.Fatalf("verdict: got %+v, want 15 produced and the partition withheld", v)
+		v := r.decide(inTwoPartitions(r.request(1, reject(0, 24))))
+		if results(v) != "30 produced, withheld, withheld" {
+			t.Fatalf("verdict: got %+v, want 30 produced and both partitions withheld", v)
+		}
+		if n := value(r.policy.metrics.offsetsByState[stateWithheld]); n != 20 {
+			t.Errorf("records that are counted as withheld: got %v, want 20", n)
 		}
 
 		r.keep(25)
-		if v := r.decide(r.request(delivery, reject(0, 24))); len(v.Edits) > 0 || !hasProduced(v, 10) {
-			t.Fatalf("verdict: got %+v, want no edits and 10 produced dead letters", v)
+		if v := r.decide(inTwoPartitions(r.request(delivery, reject(0, 24)))); len(v.Edits) > 0 || !hasProduced(v, 20) {
+			t.Fatalf("verdict: got %+v, want no edits and 20 produced dead letters", v)
 		}
 
-		r.letters("dlq.orders", 25)
+		r.letters("dlq.orders", 50)
 		r.ahead.Add(int64(time.Hour))
 		if v := r.decide(r.request(1, reject(0, 24))); !hasProduced(v, 25) {
 			t.Errorf("verdict after a reset: got %+v, want 25 produced dead letters", v)
@@ -103,7 +108,7 @@ func TestLastDeliveryOutlastsItsRequest(t *testing.T) {
 	ctx, expire := context.WithCancel(t.Context())
 	defer expire()
 
-	q := r.request(5, reject(0, 24))
+	q := inTwoPartitions(r.request(5, reject(0, 24)))
 	q.Records = slowRecords{q.Records, 10, ctx}
 	go r.policy.Decide(ctx, q)
 	r.distinct("dlq.orders", 10)
@@ -115,7 +120,7 @@ func TestLastDeliveryOutlastsItsRequest(t *testing.T) {
 	})
 
 	expire()
-	r.distinct("dlq.orders", 25)
+	r.distinct("dlq.orders", 50)
 	r.policy.Finish()
 
 	if v := r.decide(r.request(5, reject(0, 24))); len(v.DeadLetters)+len(v.Edits) > 0 {

@@ -137,9 +137,9 @@ func TestStandDown(t *testing.T) {
 			r.start(map[string]any{"source": r.address(), "stand_down": c.config})
 			r.keep(1)
 
-			v := r.decide(r.request(1, reject(0, 0)))
-			if down := results(v) == "" && v.Reason != ""; down != c.down || !down && !hasProduced(v, 1) {
-				t.Errorf("verdict: got %+v, want stood down = %v, or else 1 produced dead letter", v, c.down)
+			v := r.decide(inTwoPartitions(r.request(1, reject(0, 0))))
+			if down := results(v) == "" && v.Reason != ""; down != c.down || !down && !hasProduced(v, 2) {
+				t.Errorf("verdict: got %+v, want stood down = %v, or else 2 produced dead letters", v, c.down)
 			}
 			if !r.notices.has(c.notice) {
 				t.Errorf("notices: got %q, want one with %q", r.notices.all, c.notice)
@@ -149,7 +149,7 @@ func TestStandDown(t *testing.T) {
 				"source_topic", "not_seen"} {
 				want := 0.0
 				if why == c.why {
-					want = 1
+					want = 2
 				}
 				if n := testutil.ToFloat64(r.policy.metrics.tookOver.WithLabelValues(why)); n != want {
 					t.Errorf("took over %v times because of %s, want %v", n, why, want)

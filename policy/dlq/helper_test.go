@@ -228,11 +228,27 @@ func release(first, last int64) policy.Range {
 	return policy.Range{First: first, Last: last, Type: policy.Release}
 }
 
+// behindAnAccept returns a copy of a request with an Accept in partition 0 before all else. So a test fails if the code
+// looks only at the first partition.
+func (r *rig) behindAnAccept(q *policy.Request) *policy.Request {
+	first := policy.Partition{TopicID: r.topic, Topic: "orders", Ranges: []policy.Range{accept(0, 0)}}
+	longer := *q
+	longer.Partitions = append([]policy.Partition{first}, q.Partitions...)
+	return &longer
+}
+
+// inTwoPartitions repeats a request's acknowledgements in partition 2.
+func inTwoPartitions(q *policy.Request) *policy.Request {
+	q.Partitions = append(q.Partitions, q.Partitions[0])
+	q.Partitions[1].Index = 2
+	return q
+}
+
 func (r *rig) decide(q *policy.Request) policy.Verdict {
 	r.t.Helper()
 	ctx, cancel := context.WithTimeout(r.t.Context(), r.limit)
 	defer cancel()
-	v, err := r.policy.Decide(ctx, q)
+	v, err := r.policy.Decide(ctx, r.behindAnAccept(q))
 	if err != nil {
 		r.t.Fatal(err)
 	}

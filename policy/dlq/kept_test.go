@@ -3,6 +3,7 @@ package dlq
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -161,11 +162,16 @@ func TestSpoolBelongsToItsCluster(t *testing.T) {
 func TestWhatCancelsADeadLetter(t *testing.T) {
 	t.Parallel()
 	for name, change := range map[string]func(*policy.Outcome, *policy.Acquisition){
-		"cancels":       func(*policy.Outcome, *policy.Acquisition) {},
-		"refused":       func(o *policy.Outcome, _ *policy.Acquisition) { o.Reply.Partitions[0].ErrorCode = 121 },
-		"no answer":     func(o *policy.Outcome, _ *policy.Acquisition) { o.Reply.State = policy.Lost },
-		"only claimed":  func(o *policy.Outcome, _ *policy.Acquisition) { o.Request.Held = nil },
-		"another group": func(o *policy.Outcome, _ *policy.Acquisition) { o.Request.GroupID = []byte("g2") },
+		"cancels":                   func(*policy.Outcome, *policy.Acquisition) {},
+		"refused":                   func(o *policy.Outcome, _ *policy.Acquisition) { o.Reply.Partitions[0].ErrorCode = 121 },
+		"no answer":                 func(o *policy.Outcome, _ *policy.Acquisition) { o.Reply.State = policy.Lost },
+		"only claimed":              func(o *policy.Outcome, _ *policy.Acquisition) { o.Request.Held = nil },
+		"another group":             func(o *policy.Outcome, _ *policy.Acquisition) { o.Request.GroupID = []byte("g2") },
+		"held in another partition": func(o *policy.Outcome, _ *policy.Acquisition) { o.Request.Held[0].Partition = 2 },
+		"held in another topic":     func(o *policy.Outcome, _ *policy.Acquisition) { o.Request.Held[0].TopicID[0]++ },
+		"in a later partition": func(o *policy.Outcome, _ *policy.Acquisition) {
+			o.Decision.Partitions = slices.Insert(o.Decision.Partitions, 0, policy.Decided{})
+		},
 		"in a transaction": func(o *policy.Outcome, _ *policy.Acquisition) {
 			o.Request.Carrier = policy.TxnShareAcknowledge
 		},
@@ -222,10 +228,11 @@ func TestWhatCancelsADeadLetter(t *testing.T) {
 			}
 
 			want := map[string]history.Kind{
-				"cancels":          history.Accepted,
-				"after the lock":   history.AcceptedLate,
-				"late and refused": history.AcceptedLate,
-				"already settled":  history.AcceptedLate,
+				"cancels":              history.Accepted,
+				"in a later partition": history.Accepted,
+				"after the lock":       history.AcceptedLate,
+				"late and refused":     history.AcceptedLate,
+				"already settled":      history.AcceptedLate,
 			}
 
 			if got != want[name] {

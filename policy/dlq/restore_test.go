@@ -76,3 +76,32 @@ func TestSpooledDeadLettersGetTheirPayloadBack(t *testing.T) {
 		}
 	}
 }
+
+// A topic that the routing does not choose may have other readers.
+func TestPayloadIsRestoredOnlyForItsDestination(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.fill(1, kgo.NoCompression())
+	r.start(map[string]any{"source": r.address()})
+	client, err := kgo.NewClient(kgo.SeedBrokers(r.cluster.ListenAddrs()...))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+
+	restorer := payloadRestorer{policy: r.policy, client: client}
+	spooled := letter.Letter{Group: "g1", Topic: "orders", TopicID: r.topic, Partition: 1, Time: r.now()}
+
+	type destination struct{ cluster, topic string }
+	for to, want := range map[destination]bool{
+		{"", "dlq.orders"}:     true,
+		{"", "dlq.public"}:     false,
+		{"east", "dlq.orders"}: false,
+	} {
+		record := letter.Record{Cluster: to.cluster, Topic: to.topic, Headers: spooled.Headers(letter.KIP1191)}
+		restored, err := restorer.Restore(t.Context(), &record)
+		if err != nil || (restored != nil) != want {
+			t.Errorf("%+v: got %+v, %v; want a restored dead letter: %v", to, restored, err, want)
+		}
+	}
+}

@@ -42,6 +42,15 @@ func TestClaimedRecords(t *testing.T) {
 	if asked > 0 || r.policy.groups.Len() > 0 {
 		t.Errorf("got %d requests to the cluster and %d cached groups, want none", asked, r.policy.groups.Len())
 	}
+
+	q = inTwoPartitions(r.request(0, reject(3, 7)))
+	q.Partitions = append(q.Partitions, q.Partitions[1])
+	q.Partitions[1].Ranges = []policy.Range{reject(8, 9)}
+	q.Partitions[2].Ranges = []policy.Range{reject(10, 10)}
+	q.Partitions[2].TopicID[0]++
+	if got, want := results(r.decide(q)), "5 released, 2 released, 1 released"; got != want {
+		t.Errorf("adjacent offsets in another partition and another topic: got %q, want %q", got, want)
+	}
 }
 
 // TestOneLetterForEachDelivery: a client can repeat a Reject that the broker refuses, but that must not write another

@@ -85,7 +85,9 @@ func TestOnlyFirstDeliveriesSkipTheWaitForSettings(t *testing.T) {
 		if got, want := r.policy.needsFreshGroupSettings(first), standDown != "never"; got != want {
 			t.Errorf("stand_down %s: a first delivery waits: %v, want %v", standDown, got, want)
 		}
-		if !r.policy.needsFreshGroupSettings(r.request(policy.MinDeliveryLimit, reject(0, 0))) {
+		mixed := r.request(policy.MinDeliveryLimit, reject(1, 1))
+		mixed.Partitions[0].Acquired = append(first.Partitions[0].Acquired, mixed.Partitions[0].Acquired...)
+		if !r.policy.needsFreshGroupSettings(r.behindAnAccept(mixed)) {
 			t.Error("a delivery that may be the last does not wait for the settings, want it to")
 		}
 	}

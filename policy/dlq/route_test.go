@@ -238,11 +238,17 @@ func TestLockLeft(t *testing.T) {
 	if d := minRemainingItemLock(parts, now.Add(time.Minute), 0); d != 0 {
 		t.Errorf("remaining lock after expiry: got %v, want 0", d)
 	}
+
+	accepted := policy.Partition{Acquired: []policy.Acquisition{{}, {LockUntil: now.Add(time.Second)}}}
+	job := writeJob{partitions: parts, request: &policy.Request{Partitions: []policy.Partition{{}, accepted}}}
+	if d := job.minRemainingLock(now); d != time.Second {
+		t.Errorf("remaining lock with an Accept in a later partition: got %v, want 1s", d)
+	}
 }
 
 func TestLoopGuardWithoutAPrefix(t *testing.T) {
 	t.Parallel()
-	c := Config{Topic: "{topic}-dlt", Rules: []Rule{{Target: "failed.{group}"}}}
+	c := Config{Topic: "{topic}-dlt", Rules: []Rule{{Target: "parked"}, {Target: "failed.{group}"}}}
 	deadLetter := (&letter.Letter{Topic: "pay"}).Headers(letter.Spring)
 	for topic, want := range map[string]bool{
 		"pay-dlt":        true,

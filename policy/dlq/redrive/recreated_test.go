@@ -6,6 +6,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/codec"
 	"github.com/ackproxy/ackproxy/policy/dlq/internal/history"
+	"github.com/ackproxy/ackproxy/policy/dlq/letter"
 )
 
 func TestDiscardSparesTheRecordOfALaterTopic(t *testing.T) {
@@ -21,6 +22,16 @@ func TestDiscardSparesTheRecordOfALaterTopic(t *testing.T) {
 	put(t, r.client, brokerLetter("billing", 0), lateDuplicate)
 	r.replay(r.fromDLQ(), 1, Skipped{})
 	r.wantCopies("0")
+}
+
+func TestDiscardCoversOnlyItsTopicID(t *testing.T) {
+	r := newSourceRig(t, 0)
+	put(t, r.client, dead(0, nil))
+	_, err := Discard(t.Context(), DiscardOptions{Client: r.opts, Topic: "dlq.orders"})
+	r.check(err)
+
+	put(t, r.client, dead(0, func(l *letter.Letter) { l.TopicID = r.topicID() }))
+	r.replay(Options{Topic: "dlq.orders"}, 1, Skipped{})
 }
 
 func TestReplayWithoutTopicIDHidesOnlyItsOwnRecord(t *testing.T) {

@@ -131,6 +131,27 @@ func TestAllFormsShareOneHistory(t *testing.T) {
 	}
 }
 
+func TestRereadTakesEachRecordFromItsOwnPartition(t *testing.T) {
+	r := newSourceRig(t, 3)
+	for _, value := range []string{"a", "b", "c"} {
+		put(t, r.client, &kgo.Record{Topic: "orders", Partition: 1, Key: []byte(value), Value: []byte(value)})
+	}
+
+	o := listOf(0, 2)
+	o.Records = append(o.Records, Range{Topic: "orders", Partition: 1, First: 1, Last: 2})
+	o.To = "retry"
+	r.replay(o, 5, Skipped{})
+
+	var got []string
+	for _, record := range all(t, r.opts, "retry") {
+		got = append(got, string(record.Value))
+	}
+	slices.Sort(got)
+	if want := []string{"0", "1", "2", "b", "c"}; !slices.Equal(got, want) {
+		t.Errorf("got the copies %q, want %q", got, want)
+	}
+}
+
 func TestNoOtherRecordReplacesAMissingRecord(t *testing.T) {
 	r := newSourceRig(t, 3)
 	producer, err := kgo.NewClient(
