@@ -31,6 +31,11 @@ func TestDryRunsInLines(t *testing.T) {
 			}
 		}
 
+		otherTopic, otherPartition := o.Decision.DryRuns[0], o.Decision.DryRuns[0]
+		otherTopic.TopicID = otherID
+		otherPartition.Partition = 1
+		o.Decision.DryRuns = append(o.Decision.DryRuns, otherTopic, otherPartition)
+
 		lines, events := audit(t, o)
 		named, omitted := 0, 0
 		for i, e := range events {

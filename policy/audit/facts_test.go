@@ -1,6 +1,7 @@
 package audit
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -34,6 +35,31 @@ func TestCausesAndRulesAreFields(t *testing.T) {
 	}
 	if !maps.EqualFunc(got, want, slices.Equal) {
 		t.Errorf("the cause and rules of each policy are %q, want %q", got, want)
+	}
+}
+
+func TestRuleOfALaterPartitionIsLogged(t *testing.T) {
+	o := share(t, orders(3, batch(0, 0, policy.Reject)), orders(4, batch(0, 1, policy.Reject)))
+	answered(o, row(ordersID, 3, 0), row(ordersID, 4, 0))
+	byRule := changedPiece(1, 1, policy.Reject, policy.Release, "rules", "some words")
+	byRule.Rule = "retry"
+	decided(o, piece(0, 0, policy.Reject), byRule)
+	o.Decision.Trail = []policy.Step{{Policy: "rules", Reason: "some words"}}
+	o.Decision.Partitions = slices.Insert(o.Decision.Partitions, 0, policy.Decided{
+		TopicID: ordersID,
+		Index:   3,
+		Pieces:  []policy.Piece{changedPiece(0, 0, policy.Reject, policy.Release, "plugin", "")},
+	})
+
+	_, events := audit(t, o)
+	var got []string
+	for _, e := range events {
+		for _, action := range e.Policy {
+			got = append(got, fmt.Sprintf("%d %s %v", e.Target.Partition, action.Name, action.Rules))
+		}
+	}
+	if want := []string{"3 plugin []", "4 rules [retry]"}; !slices.Equal(got, want) {
+		t.Errorf("got the actions %q, want %q", got, want)
 	}
 }
 

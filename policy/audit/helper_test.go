@@ -58,14 +58,18 @@ type part struct {
 func topics(t testing.TB, parts ...part) codec.Array[codec.AckTopic] {
 	t.Helper()
 	m := codec.ShareAcknowledgeRequest{}
-	for _, p := range parts {
+	var topic codec.AckTopic
+	for i, p := range parts {
 		e := codec.AckPartition{PartitionIndex: p.index}
 		for _, b := range p.batches {
 			e.Batches.Append(b)
 		}
-		topic := codec.AckTopic{TopicID: p.topic}
+		topic.TopicID = p.topic
 		topic.Partitions.Append(e)
-		m.Topics.Append(topic)
+		if i+1 == len(parts) || parts[i+1].topic != p.topic { // clients name a topic once for all its partitions
+			m.Topics.Append(topic)
+			topic = codec.AckTopic{}
+		}
 	}
 
 	var read codec.ShareAcknowledgeRequest

@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/ackproxy/ackproxy/codec"
 	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy"
 )
@@ -169,7 +170,10 @@ func TestRecoveredLinesAreTrue(t *testing.T) {
 	released := answered(share(t, orders(0, batch(2, 2, 2))), row(ordersID, 0, 0))
 	released.Request.Held[0].Acquired[0].DeliveryCount = 3
 
-	for _, o := range []*policy.Outcome{accept(t, 0), refused, released, both(four(t, 0))} {
+	twoTopics := share(t, part{otherID, 0, []codec.AckBatch{batch(3, 3, 1)}}, orders(0, batch(3, 3, 1)))
+	answered(twoTopics, row(otherID, 0, 0), row(ordersID, 0, 0))
+
+	for _, o := range []*policy.Outcome{accept(t, 0), refused, released, twoTopics, both(four(t, 0))} {
 		intend(a, o)
 		a.Observe(o)
 	}
@@ -209,7 +213,7 @@ func TestRecoveredLinesAreTrue(t *testing.T) {
 	}
 
 	want, got := bodies(out.lines(), "}"), bodies(third.lines(), `,"recovered_from":"`+a.streamID+`"}`)
-	if len(want) != 9 || !slices.Equal(got, want) {
+	if len(want) != 11 || !slices.Equal(got, want) {
 		t.Errorf("recovered\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
 	}
 }

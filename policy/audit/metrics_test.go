@@ -204,6 +204,7 @@ func TestSeriesBound(t *testing.T) {
 	stop(t, a)
 	for name, want := range map[string]int{
 		"ackproxy_share_acks_total":       3 * 2,
+		"ackproxy_share_hold_seconds":     3,
 		"ackproxy_share_ack_errors_total": 3 + 1,
 		"ackproxy_share_anomalies_total":  3 + len(join.AnomalyNames),
 	} {

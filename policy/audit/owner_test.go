@@ -1,6 +1,7 @@
 package audit
 
 import (
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -15,7 +16,7 @@ func TestStartTakesTheJournalOfItsSinks(t *testing.T) {
 		return opened(t, Config{
 			StateDir: state,
 			OnError:  told.add,
-			Sinks:    []Sink{{Type: File, Path: filepath.Join(logs, name)}},
+			Sinks:    []Sink{{Type: Writer, W: io.Discard}, {Type: File, Path: filepath.Join(logs, name)}},
 		})
 	}
 

@@ -133,6 +133,10 @@ func TestRateOfAFlood(t *testing.T) {
 			eachRefused(o)
 			o.Reply.Partitions[3].ErrorCode = 0
 		}},
+		"an error after storing in one partition": {answer: func(o *policy.Outcome) {
+			eachRefused(o)
+			o.Reply.Partitions[3].ErrorCode = 6
+		}},
 		"a known delivery": {answer: func(o *policy.Outcome) {
 			eachRefused(o)
 			o.Request.Held = held(orders(0, batch(0, 0, 1)))

@@ -163,3 +163,15 @@ func TestInventedIDsDelayNobodyElse(t *testing.T) {
 		t.Errorf("the other connection's line has no name, or lines were lost: %+v", l.Stats())
 	}
 }
+
+func TestLinesWaitForTheNameOfALaterTopic(t *testing.T) {
+	t.Parallel()
+	l := startLateName(t)
+	o := share(t, orders(0, batch(1, 1, 1)), part{otherID, 0, []codec.AckBatch{batch(1, 1, 1)}})
+	l.Observe(answered(o, row(ordersID, 0, 0), row(otherID, 0, 0)))
+	l.ack(t, "c-18", ordersID, 0)
+	l.want(t, "share.ack c-18 orders.v1")
+
+	l.known.Store(true)
+	l.want(t, "share.ack c-18 orders.v1", "share.ack orders-1 orders.v1", "share.ack orders-1 refunds")
+}

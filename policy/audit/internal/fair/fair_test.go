@@ -57,3 +57,13 @@ func TestRefusalLasts(t *testing.T) {
 		t.Errorf("admitted again after %d of %d grants were returned, want 100 to 500", returned, len(grants))
 	}
 }
+
+func TestOnlyGrantsOfOneOwnerMerge(t *testing.T) {
+	quota := &Quota{Limit: 100}
+	grant := quota.Charge(Owner{Connection: "a"}, 50)
+	for connection, want := range map[string]bool{"a": true, "b": false} {
+		if got := grant.Merge(quota.Charge(Owner{Connection: connection}, 10)); got != want {
+			t.Errorf("a grant of connection a merges with one of %s: %v, want %v", connection, got, want)
+		}
+	}
+}

@@ -29,4 +29,11 @@ func TestLabels(t *testing.T) {
 		s == m.getSeriesCached([]byte("a"), "t") {
 		t.Error("want names to share a series exactly if they have the same label")
 	}
+
+	m.getSeriesCached([]byte("b"), "t")
+	groups := len(m.groups)
+	m.getSeriesCached([]byte("c"), "t")
+	if len(m.groups) != groups {
+		t.Errorf("a group beyond the limit: got %d groups in memory, want still %d", len(m.groups), groups)
+	}
 }
