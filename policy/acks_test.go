@@ -3,12 +3,14 @@ package policy_test
 import (
 	"fmt"
 	"math"
+	"slices"
 	"testing"
 
+	"github.com/ackproxy/ackproxy/codec"
 	"github.com/ackproxy/ackproxy/policy"
 )
 
-// The client claims all offsets from 11 on, but has got only two of them.
+// The client claims all offsets of orders from 11 on, but has got only two of them.
 func ExampleRequest_Acks() {
 	r := policy.Request{Partitions: []policy.Partition{{
 		Topic: "orders",
@@ -20,6 +22,10 @@ func ExampleRequest_Acks() {
 			{First: 10, Last: 10, DeliveryCount: 1},
 			{First: 11, Last: 12, DeliveryCount: 3},
 		},
+	}, {
+		Topic:    "refunds",
+		Ranges:   []policy.Range{{First: 7, Last: 7, Type: policy.Accept}},
+		Acquired: []policy.Acquisition{{First: 7, Last: 7, DeliveryCount: 1}},
 	}}}
 
 	for ack := range r.Acks() {
@@ -29,6 +35,7 @@ func ExampleRequest_Acks() {
 	// orders 10 false 1
 	// orders 11 true 3
 	// orders 12 true 3
+	// refunds 7 false 1
 }
 
 func TestApplied(t *testing.T) {
@@ -42,6 +49,14 @@ func TestApplied(t *testing.T) {
 		"without answer": {func(o *policy.Outcome) { o.Reply.State = policy.Lost }, "[]"},
 		"transaction":    {func(o *policy.Outcome) { o.Request.Carrier = policy.TxnShareAcknowledge }, "[]"},
 		"only claimed":   {func(o *policy.Outcome) { o.Request.Held = nil }, "[]"},
+		"behind refused partitions": {func(o *policy.Outcome) {
+			o.Decision.Partitions = slices.Insert(o.Decision.Partitions, 0, policy.Decided{Index: 1})
+			o.Reply.Partitions = []policy.PartitionResult{
+				{Partition: 1, ErrorCode: 121},
+				{TopicID: codec.UUID{1}, ErrorCode: 121},
+				{},
+			}
+		}, "[1:3 2:3]"},
 	} {
 		o := &policy.Outcome{
 			Request: policy.Request{

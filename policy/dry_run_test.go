@@ -33,12 +33,13 @@ func TestDryRunOfAPolicy(t *testing.T) {
 	r := &policy.Request{Held: []policy.Held{{Acquired: []policy.Acquisition{{First: 3, Last: 4, DeliveryCount: 1}}}}}
 	r.Topics.Append(topic)
 
+	forOtherPartitions := []policy.ReplyEdit{{Partition: 1, ErrorCode: 56}, {TopicID: codec.UUID{1}, ErrorCode: 56}}
 	for would, p := range map[string]fixedVerdict{
 		"change":   {verdict: policy.Verdict{Edits: []policy.Edit{{Last: 1000, Type: policy.Release}}}},
 		"withhold": {verdict: policy.Verdict{Edits: []policy.Edit{{Last: 1000, Action: policy.Withhold}}}},
 		"close":    {verdict: policy.Verdict{Close: policy.CloseBefore}},
 		"answer":   {verdict: policy.Verdict{Replies: []policy.ReplyEdit{{ErrorCode: 56}}}},
-		"delay":    {verdict: policy.Verdict{DelayReply: time.Second}},
+		"delay":    {verdict: policy.Verdict{DelayReply: time.Second, Replies: forOtherPartitions}},
 		"":         {err: policy.ErrTooMuch},
 	} {
 		chain, err := policy.NewChain(policy.Member{Policy: p, DryRun: true, OnFailure: policy.FailClose})

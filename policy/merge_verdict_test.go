@@ -288,3 +288,29 @@ func TestVerdictsAreBounded(t *testing.T) {
 			len(d.Partitions[0].Pieces), d.Trail[0].Err, d.Trail[1].Err)
 	}
 }
+
+func TestEditsReachEachOfManyPartitions(t *testing.T) {
+	var entries []entry
+	var verdict Verdict
+	const partitions, reasonBytes = maxPartitionsToScan + 1, 200
+	for index := range int32(partitions) {
+		acks := accepting(0, 0)
+		acks.index = index
+		entries = append(entries, acks)
+
+		edit := change(0, 0, Reject)
+		edit.Partition = index
+		edit.Reason = fmt.Sprintf("%0*d", reasonBytes, index)
+		verdict.Edits = append(verdict.Edits, edit)
+	}
+
+	d := chain(t, says("rejects", verdict)).Decide(t.Context(), request(t, false, entries...), topicName)
+	for index := range partitions {
+		if got := d.Partitions[index].Pieces[0]; got.Forwarded != Reject || got.Reason != verdict.Edits[index].Reason {
+			t.Fatalf("partition %d: got %+v, want its own edit", index, got)
+		}
+	}
+	if got, want := d.Size(), partitions*reasonBytes; got < want {
+		t.Errorf("the decision counts as %d bytes, want at least the %d of its reasons", got, want)
+	}
+}
