@@ -21,7 +21,11 @@ func (c *consumer) fetchErrors(req *kmsg.ShareFetchRequest, resp *kmsg.ShareFetc
 		c.t.Fatalf("the whole fetch has the error %d", resp.ErrorCode)
 	}
 
-	names := map[[16]byte]string{c.topics["a"]: "a", c.topics["b"]: "b"}
+	names := map[[16]byte]string{}
+	for name, id := range c.topics {
+		names[id] = name
+	}
+
 	var all []string
 	for _, topic := range resp.Topics {
 		for _, p := range topic.Partitions {
@@ -70,6 +74,25 @@ func TestFetchErrorKeepsTheResultsOfAcknowledgements(t *testing.T) {
 				t.Errorf("the next fetch has %q and takes %d records, want it to pass", got, c.takes.Load())
 			}
 		})
+	}
+}
+
+// An added partition would report the success of acknowledgements for which the broker has given no result.
+func TestFetchErrorAddsNoAcknowledgedPartition(t *testing.T) {
+	t.Parallel()
+	chain, err := policy.NewChain()
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	broker := script(t, answering(func(f []byte) []byte { return reply(delivery(0), idOf(f, false)) }))
+	s := start(t, Config{Upstream: []string{broker}, Policies: chain}, nil)
+	arm(t, chain, "rules: [{name: corrupt, do: {fetch_error: CORRUPT_MESSAGE}}]", s)
+	c := &consumer{t: t, peer: dial(t, s), epoch: 1, topics: map[string][16]byte{"a": {1}, "b": {2}, "c": {3}}}
+
+	got := c.fetchErrors(c.fetch(map[string][2]int64{"b": {0, 0}, "c": {0, 0}}))
+	if want := "a: fetch 2, acknowledge 0"; got != want {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }
 

@@ -5,8 +5,11 @@ import (
 	"math/rand/v2"
 	"sync"
 	"testing"
+	"time"
 
+	"github.com/ackproxy/ackproxy/codec"
 	"github.com/ackproxy/ackproxy/internal/testkit"
+	"github.com/ackproxy/ackproxy/proxy/internal/leases"
 	"github.com/ackproxy/ackproxy/proxy/internal/relay"
 )
 
@@ -223,5 +226,20 @@ func TestPendingWaitsForMemory(t *testing.T) {
 
 	if got := l.Used(); got != 60*unaccountedBytesPerConn {
 		t.Errorf("reserved bytes: got %d, want %d", got, 60*unaccountedBytesPerConn)
+	}
+}
+
+func TestLongestFetchWaitIgnoresOtherGroups(t *testing.T) {
+	t.Parallel()
+	q := new(inFlightQueue).init(2, nil)
+	connection := leases.New(0, nil).Connection()
+	for group, waitMs := range map[string]int32{"g": 1000, "other": 9000} {
+		member := connection.Member([]byte(group), []byte("m"))
+		if _, err := q.push(exchange{key: codec.KeyShareFetch, member: member, maxWaitMs: waitMs}, false); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if got := q.longestFetchWait("g"); got != time.Second {
+		t.Errorf("longestFetchWait() = %v, want 1s", got)
 	}
 }

@@ -112,6 +112,9 @@ func serve(t *testing.T, s *Server) {
 		if err := <-served; err != nil {
 			t.Error(err)
 		}
+		if s.open() == 0 {
+			wantNoSessions(t, s)
+		}
 	})
 }
 

@@ -45,7 +45,10 @@ func opaque(id int32, payload int) []byte {
 }
 
 // shareAck returns a ShareAcknowledge v1 that accepts n offsets, each in its own batch.
-func shareAck(id int32, epoch int32, n int) []byte {
+func shareAck(id int32, epoch int32, n int) []byte { return shareAckOfTopics(id, epoch, n, ordersID) }
+
+// shareAckOfTopics is like shareAck, for partition 0 of each topic.
+func shareAckOfTopics(id int32, epoch int32, n int, topicIDs ...codec.UUID) []byte {
 	r := kmsg.NewPtrShareAcknowledgeRequest()
 	group, member := "g", "m"
 	r.GroupID, r.MemberID, r.ShareSessionEpoch = &group, &member, epoch
@@ -57,10 +60,12 @@ func shareAck(id int32, epoch int32, n int) []byte {
 		part.AcknowledgementBatches = append(part.AcknowledgementBatches, b)
 	}
 
-	topic := kmsg.NewShareAcknowledgeRequestTopic()
-	topic.TopicID = [16]byte{1}
-	topic.Partitions = append(topic.Partitions, part)
-	r.Topics = append(r.Topics, topic)
+	for _, topicID := range topicIDs {
+		topic := kmsg.NewShareAcknowledgeRequestTopic()
+		topic.TopicID = topicID
+		topic.Partitions = append(topic.Partitions, part)
+		r.Topics = append(r.Topics, topic)
+	}
 	return request(r, 1, id)
 }
 

@@ -139,12 +139,12 @@ func delivery(size int, ids ...codec.UUID) *kmsg.ShareFetchResponse {
 	return m
 }
 
-// topicsSeen is a policy that reports the name of the first topic of each request.
+// topicsSeen is a policy that reports the name of the last topic of each request.
 func topicsSeen(t *testing.T) (*policy.Chain, <-chan string) {
 	names := make(chan string, 10)
 	return chainOf(t, policy.FailClose, fixed{
 		decide: func(_ context.Context, r *policy.Request) (policy.Verdict, error) {
-			names <- r.Partitions[0].Topic
+			names <- r.Partitions[len(r.Partitions)-1].Topic
 			return policy.Verdict{}, nil
 		},
 	}), names
@@ -236,10 +236,11 @@ func TestPoliciesWaitForTopicNames(t *testing.T) {
 		lookup := d.srv.snapshotConns()[0].topicLookup.Load()
 		lookup.deadline = time.Now().Add(time.Minute) // a busy machine must not end the wait
 		d.srv.snapshotConns()[0].topicLookup.Store(lookup)
-		d.write(d.client, append(opaque(3, 0), shareAck(4, 1, 1)...))
+		ack := shareAckOfTopics(4, 1, 1, codec.UUID{0, 1}, ordersID) // only the second topic is being looked up
+		d.write(d.client, append(opaque(3, 0), ack...))
 		d.expect(d.broker, opaque(3, 0)) // it is flushed when the wait begins
 		d.write(d.broker, reply(answer, -1))
-		d.expect(d.broker, shareAck(4, 1, 1))
+		d.expect(d.broker, ack)
 
 		if name := <-names; name != "topic-1" {
 			t.Errorf("topic name for the policy: got %q, want topic-1", name)
