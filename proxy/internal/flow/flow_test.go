@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/ackproxy/ackproxy/codec"
 	"github.com/ackproxy/ackproxy/internal/wiring/fetchlimit"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/proxy/internal/frames"
@@ -28,6 +29,7 @@ type fakeRules struct {
 	mu        sync.Mutex
 	rule      fetchlimit.Limit
 	slowStart fetchlimit.Limit
+	fetches   int // calls of CountFetch
 }
 
 func (r *fakeRules) current() fetchlimit.Limit {
@@ -53,7 +55,7 @@ func (r *fakeRules) FetchLimits(to []fetchlimit.Limit, _ *policy.Request) []fetc
 func (r *fakeRules) SlowStart(*policy.Request) fetchlimit.Limit { return r.slowStart }
 func (r *fakeRules) Pauses() bool                               { return r.current().Pause }
 func (r *fakeRules) InForce(l fetchlimit.Limit) bool            { return l == r.current() }
-func (r *fakeRules) CountFetch(fetchlimit.Limit)                {}
+func (r *fakeRules) CountFetch(fetchlimit.Limit)                { r.fetches++ }
 
 type fakeClient struct{}
 
@@ -94,7 +96,8 @@ func newRig(t *testing.T, rule fetchlimit.Limit) *rig {
 	r := &rig{t: t, rules: fakeRules{rule: rule}}
 	var work sync.WaitGroup
 	r.Controller = New(t.Context(), Config{
-		Hooks:    fetchlimit.Hooks{Rules: []fetchlimit.Rules{&r.rules}},
+		// Policies without a rule must not hide the rule of another policy.
+		Hooks:    fetchlimit.Hooks{Rules: []fetchlimit.Rules{new(fakeRules), &r.rules, new(fakeRules)}},
 		Policies: chain, Members: &r.members, Log: zerolog.Nop(), WaitGroup: &work,
 		CountLimited: func(reason fetchlimit.Reason) { r.counted = append(r.counted, reason) },
 		SuppressLog: func(_, problem string) bool {
@@ -198,8 +201,28 @@ func TestPauseCountsOnceConfirmedAndEndsInSlowStart(t *testing.T) {
 	if want := []fetchlimit.Reason{fetchlimit.ByRule}; !slices.Equal(r.counted, want) {
 		t.Errorf("counted %v, want %v", r.counted, want)
 	}
+	if r.rules.fetches != 1 {
+		t.Errorf("the rule has counted %d fetches, want 1", r.rules.fetches)
+	}
 	r.rules.end()
 	r.wantFetch(1)
+}
+
+func TestFetchAddsAPartitionAfterAnAcknowledgedOne(t *testing.T) {
+	var acknowledged codec.AckPartition
+	acknowledged.Batches.Append(codec.AckBatch{Types: []byte{1}})
+	for want, second := range map[bool]codec.AckPartition{false: acknowledged, true: {}} {
+		second.PartitionIndex = 1
+		var topic codec.AckTopic
+		topic.Partitions.Append(acknowledged)
+		topic.Partitions.Append(second)
+		var req policy.Request
+		req.Topics.Append(topic)
+
+		if got := addsSessionPartitions(&req); got != want {
+			t.Errorf("addsSessionPartitions() = %v, want %v", got, want)
+		}
+	}
 }
 
 func TestOnlyDeliveredRecordsUseUpARateLimit(t *testing.T) {

@@ -122,6 +122,20 @@ func TestBatchesGrowToHalfTheLock(t *testing.T) {
 	}
 }
 
+func TestWorkloadHasAllPartitionsOfAResponse(t *testing.T) {
+	five := []leases.Range{{First: 0, Last: 4, Count: 1}}
+	partitions := []leases.Delivery{{Ranges: five}, {Partition: policy.PartitionID{Index: 1}, Ranges: five}}
+	d := newDelivery(partitions, 10)
+	if !d.full {
+		t.Fatalf("got %d offsets, want a full response of 10", d.offsets)
+	}
+
+	new(workload).addDelivery(d, partitions, time.Now())
+	if d.unacked != 10 {
+		t.Errorf("unacknowledged offsets: got %d, want 10", d.unacked)
+	}
+}
+
 func TestWhatFinishesNothing(t *testing.T) {
 	for name, acknowledge := range map[string]func(*worker, leases.Delivery){
 		"a Renew": func(w *worker, d leases.Delivery) { w.acknowledge(d, policy.Renew) },

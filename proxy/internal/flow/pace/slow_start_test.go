@@ -195,6 +195,22 @@ func TestSlowStartFollowsANewID(t *testing.T) {
 	}
 }
 
+func TestRuleForTheGroupEndsTheSlowStartOfOneMember(t *testing.T) {
+	noEase := groupPause
+	noEase.NoEase = true
+	for name, end := range map[string]func(*Members){
+		"resume --no-ease": func(ms *Members) { ms.SlowStart(alice, noEase.SlowStart(time.Now())) },
+		"another pause":    func(ms *Members) { ms.ResetIfPaused(alice, []fetchlimit.Limit{groupPause}) },
+	} {
+		ms := new(Members)
+		ms.SlowStartNewMemberID(alice, takeOut)
+		end(ms)
+		if got := ms.SlowStart(alice, fetchlimit.Limit{}); got.FitLock {
+			t.Errorf("%s: the member has %+v, want no slow start", name, got)
+		}
+	}
+}
+
 // The first job may wait for a database that is not back yet, or for a cold JVM.
 func TestSlowFirstJobDoesNotEndSlowStart(t *testing.T) {
 	for _, brokers := range []int32{1, 3} {

@@ -37,6 +37,24 @@ func TestSkippedDecisionEndsNoPause(t *testing.T) {
 	}
 }
 
+func TestFailedRecordsMustPassInEachPartition(t *testing.T) {
+	pieces := []policy.Piece{{First: 0, Last: 9}}
+	decided := []policy.Decided{{Index: 0, Pieces: pieces}, {Index: 1, Pieces: pieces}}
+	for passed, want := range map[int]State{1: Paused, 2: Running} {
+		synctest.Test(t, func(t *testing.T) {
+			g := &Groups{Context: t.Context(), Down: func() bool { return false }, WaitGroup: new(sync.WaitGroup)}
+			req := &policy.Request{GroupID: []byte("a"), Held: append(offsetsHeld(0, 9), offsetsHeld(0, 9)...)}
+			req.Held[1].Partition = 1
+			g.RecordFailure("a", req.Held, func() Failure { return Failure{Policy: "p", Err: errors.New("failed")} })
+
+			g.RecordDecision(req, &policy.Decision{Partitions: decided[:passed], Trail: []policy.Step{{Policy: "p"}}})
+			if got := stateOf(g); got != want {
+				t.Errorf("%d of 2 partitions have passed: got the state %v, want %v", passed, got, want)
+			}
+		})
+	}
+}
+
 func TestSkippedDecisionEndsNoOutage(t *testing.T) {
 	for took, want := range map[time.Duration]State{0: Paused, time.Millisecond: HalfOpen} {
 		synctest.Test(t, func(t *testing.T) {

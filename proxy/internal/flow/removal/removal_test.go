@@ -61,6 +61,14 @@ func TestWhoHasNotJoined(t *testing.T) {
 			c.closed = true
 			ms.RecordJoin(renamed, new(connection))
 		}, 0},
+		"another principal joins": {func(ms *Members, c *connection) {
+			c.closed = true
+			ms.RecordJoin(fetchlimit.MemberKey{Principal: "User:carol", Group: "g", ID: "m"}, c)
+		}, 1},
+		"it joins another group": {func(ms *Members, c *connection) {
+			c.closed = true
+			ms.RecordJoin(fetchlimit.MemberKey{Principal: alice.Principal, Group: "other", ID: "m"}, c)
+		}, 1},
 	} {
 		var ms Members
 		over := new(connection)
@@ -81,6 +89,9 @@ func TestWhoHasNotJoined(t *testing.T) {
 		over.closed = true
 		if again, _ := ms.Sweep(time.Now().Add(time.Hour)); len(again) > 0 || ms.Any() {
 			t.Errorf("%s: %d members are named after their process has ended, want all forgotten", name, len(again))
+		}
+		if len(ms.counts) > 0 {
+			t.Errorf("%s: the counts %v are left, want none", name, ms.counts)
 		}
 	}
 }

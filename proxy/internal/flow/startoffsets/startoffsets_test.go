@@ -21,7 +21,7 @@ func TestPrincipalsAddUp(t *testing.T) {
 	}
 
 	g.Sweep(time.Now().Add(responseRetention + time.Second))
-	if g.Summary("g") != nil || len(g.counts) > 0 {
+	if g.Summary("g") != nil || len(g.counts) > 0 || len(g.byGroup) > 0 {
 		t.Error("old answers are kept, want them forgotten")
 	}
 }
