@@ -24,6 +24,19 @@ func TestProxyHeaderWithMixedFamilies(t *testing.T) {
 	}
 }
 
+func TestHostIsForgottenAfterItsLastHandshake(t *testing.T) {
+	t.Parallel()
+	var limiter handshakeLimiter
+	_, releaseFirst := limiter.retainSlotsForHost("a")
+	_, releaseSecond := limiter.retainSlotsForHost("a")
+	releaseFirst()
+	during := len(limiter.byHost)
+	releaseSecond()
+	if after := len(limiter.byHost); during != 1 || after != 0 {
+		t.Errorf("got %d hosts during the last handshake and %d after it, want 1 and 0", during, after)
+	}
+}
+
 // connWith returns an accepted connection whose client has sent a text.
 func connWith(t *testing.T, text string) net.Conn {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")

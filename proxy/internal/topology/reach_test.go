@@ -1,6 +1,7 @@
 package topology
 
 import (
+	"slices"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -27,4 +28,21 @@ func TestEarlierDialDoesNotUndoAReturn(t *testing.T) {
 			t.Error("the route has not failed, want a later dial to count")
 		}
 	})
+}
+
+func TestEachOutageIsReportedOnce(t *testing.T) {
+	t.Parallel()
+	s := withOneBroker(t)
+	var unreachable []bool
+	s.cfg.OnReachabilityChange = func(r Reachability) { unreachable = append(unreachable, r.Unreachable) }
+
+	ongoing := map[string]Reachability{}
+	for _, err := range []error{syscall.ECONNREFUSED, nil, syscall.ECONNREFUSED} {
+		s.Route(1).dials.recordDial(time.Now(), err)
+		s.reportOutages(ongoing)
+		s.reportOutages(ongoing)
+	}
+	if want := []bool{true, false, true}; !slices.Equal(unreachable, want) {
+		t.Errorf("the reports have Unreachable %v, want %v", unreachable, want)
+	}
 }
