@@ -46,6 +46,12 @@ func (r *rig) want(t *testing.T, lines ...string) {
 	if !slices.Equal(r.said, lines) {
 		t.Errorf("the lines are %q, want %q", r.said, lines)
 	}
+
+	r.Tracker.mu.Lock()
+	defer r.Tracker.mu.Unlock()
+	if len(r.waiting) > 0 || len(r.quotaUsed) > 0 {
+		t.Errorf("the groups %v and the quotas %v are left, want none", r.waiting, r.quotaUsed)
+	}
 }
 
 var pause = Limit{Reason: ByRule, Rule: "r", Pause: true}
@@ -67,6 +73,32 @@ func TestStartRepetitionAndEnd(t *testing.T) {
 			end.Limit.Fetches != 2 || end.Limit.AtStop {
 			t.Errorf("the end is %+v with %+v, want 100 s and two fetches", end, end.Limit)
 		}
+	})
+}
+
+func TestMemberThatStopsFetchingIsForgotten(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig()
+		r.RecordLimited(pause, Member{Group: "g", ID: "a"})
+		time.Sleep(90 * time.Second)
+		r.RecordLimited(pause, Member{Group: "g", ID: "b"})
+		time.Sleep(10 * time.Second)
+		r.want(t, "0s limited 1", "1m0s limited 1", "1m30s limited 1", "1m40s limit_ended 1")
+	})
+}
+
+func TestOnlyTheNamedGroupIsReportedAgain(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig()
+		r.RecordLimited(pause, Member{Group: "g"})
+		for _, group := range []string{"other", "g"} {
+			time.Sleep(10 * time.Second)
+			r.ReportAgain(group)
+		}
+		time.Sleep(10 * time.Second)
+		r.want(t, "0s limited 1", "20s limited 1", "30s limit_ended 1")
 	})
 }
 

@@ -2,6 +2,7 @@ package requestcount
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"testing"
 	"time"
@@ -24,7 +25,7 @@ func (r *recorder) Counted(count any) {
 
 func newCounter() (*Counter, *recorder) {
 	r := new(recorder)
-	return New([]policy.Observer{r}), r
+	return New([]policy.Observer{new(recorder), r}), r // a later observer must get the counts, too
 }
 
 func at(second int) time.Time { return time.Unix(int64(1000+second), 0) }
@@ -136,6 +137,23 @@ func TestFetchesWithoutRecords(t *testing.T) {
 		}) {
 			t.Errorf("%s: got counts %v, want %v, each with a latency of 1s", name, got.answers, one.want)
 		}
+	}
+}
+
+func TestGroupsOnOneConnectionAreCountedSeparately(t *testing.T) {
+	c, got := newCounter()
+	conn := Connection{Counter: c}
+	for _, group := range []string{"g", "h", "g"} {
+		conn.RecordFetch(source("a", group), false, at(0), at(30))
+	}
+	c.Sweep(at(30), true)
+
+	fetches := map[string]int64{}
+	for _, count := range got.counts {
+		fetches[count.Group] += count.Responses
+	}
+	if want := map[string]int64{"g": 2, "h": 1}; !maps.Equal(fetches, want) {
+		t.Errorf("fetches: got %v, want %v", fetches, want)
 	}
 }
 
