@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -234,6 +235,7 @@ func TestUnusualRecordRequests(t *testing.T) {
 		defer cancel()
 		r := wanting(0, last, s)
 		r.GroupID = []byte(order)
+		r.Partitions = slices.Insert(r.Partitions, 0, policy.Partition{TopicID: topicID, Index: 2}) // not asked for
 		return p.Decide(ctx, r)
 	}
 
