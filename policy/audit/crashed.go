@@ -52,8 +52,8 @@ func (s *journalStorage) earlierRunsNeedingDigest(outputs []*sinkOutput) []journ
 }
 
 // findRunWithUnknownEnd returns the previous run if it has no stop, and the journal cannot vouch for all that it did.
-// That takes a journal from the same mount: after a power cut, or after a disk has turned read-only, it looks as after
-// an earlier kill.
+// That takes a whole journal from the same mount: after a power cut, or after a disk has turned read-only, it looks as
+// after an earlier kill.
 func (s *journalStorage) findRunWithUnknownEnd(outputs []*sinkOutput) (previousRun string) {
 	latest := &s.previous
 	if s.offered.Stream != "" && s.offered.Stream != latest.Stream {
@@ -66,7 +66,8 @@ func (s *journalStorage) findRunWithUnknownEnd(outputs []*sinkOutput) (previousR
 		}
 	}
 
-	if !latest.Stopped && latest.Mount != "" && latest.Mount != s.dir.Mount() {
+	wasMountedAgain := latest.Mount != "" && latest.Mount != s.dir.Mount()
+	if !latest.Stopped && (wasMountedAgain || s.mayLackRecords) {
 		return latest.Stream
 	}
 	return ""

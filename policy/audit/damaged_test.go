@@ -5,7 +5,9 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/ackproxy/ackproxy/policy/audit/internal/fair"
 	"github.com/ackproxy/ackproxy/policy/audit/internal/journal"
@@ -65,4 +67,44 @@ func TestUndecodableJournalRecordIsAGap(t *testing.T) {
 	a.journal.AddInternal(entry)
 	stop(t, a)
 	wantOneDamagedRecord(t, &out, 0)
+}
+
+// The gap has the time of the next start. Only the unknown end puts the period of the crash in doubt.
+func TestRunWithoutItsRecordsHasAnUnknownEnd(t *testing.T) {
+	t.Parallel()
+	cfg := Config{
+		StateDir: t.TempDir(),
+		Sinks:    []Sink{{Type: Writer, W: io.Discard}},
+		Digest:   Digest{Every: time.Minute},
+		OnError:  func(error) {},
+	}
+	a := opened(t, cfg)
+	settle(t, a)
+	request := accept(t, 1)
+	intend(a, request)
+	killed := crashed(t, cfg.StateDir)
+	a.Observe(request)
+	stop(t, a)
+
+	for name, c := range map[string]struct {
+		dir    string
+		damage func(path string)
+		want   bool
+	}{
+		"intact":               {killed, func(string) {}, false},
+		"removed":              {killed, func(path string) { os.Remove(path) }, true},
+		"empty":                {killed, func(path string) { os.Truncate(path, 0) }, true},
+		"removed after a stop": {cfg.StateDir, func(path string) { os.Remove(path + ".new") }, false},
+	} {
+		var out buffer
+		next := cfg
+		next.StateDir = crashed(t, c.dir)
+		next.Sinks = []Sink{{Type: Writer, W: &out}}
+		c.damage(filepath.Join(next.StateDir, "audit", "audit", "records"))
+		stop(t, opened(t, next))
+
+		if got := strings.Contains(out.String(), `"unknown_end":"`+a.streamID); got != c.want {
+			t.Errorf("%s: the next start names an unknown end: %v, want %v", name, got, c.want)
+		}
+	}
 }

@@ -22,6 +22,8 @@ type journalStorage struct {
 	head      *journal.Head // may be nil
 	previous  journal.Run   // the run that head contained at startup
 	leftovers *journal.Leftovers
+	// the records of the previous run were missing or damaged
+	mayLackRecords bool
 
 	offeredHead *journal.Head // nil if head is
 	offered     journal.Run   // the run that offeredHead contained at startup
@@ -135,13 +137,15 @@ func (s *journalStorage) openJournal(
 	outputs []*sinkOutput,
 	now time.Time,
 ) (*journal.Journal, error) {
+	recovered, hasDamage := collectRecoveredRecords(s.leftovers, outputs, now)
+	s.mayLackRecords = hasDamage || s.leftovers.IsFileMissing
 	j, err := journal.New(journal.Config{
 		Dir:         s.dir,
 		Stream:      stream,
 		Intents:     s.writesIntents,
 		FileBytes:   cfg.Journal.MaxBytes / 4,
 		MemoryBytes: cfg.QueueBytes,
-		Recovered:   collectRecoveredRecords(s.leftovers, outputs, now),
+		Recovered:   recovered,
 	})
 
 	s.leftovers = nil
@@ -155,7 +159,11 @@ func (s *journalStorage) openJournal(
 }
 
 // collectRecoveredRecords returns the records whose lines the previous run has not brought to every sink.
-func collectRecoveredRecords(l *journal.Leftovers, outputs []*sinkOutput, now time.Time) (records [][]byte) {
+func collectRecoveredRecords(
+	l *journal.Leftovers,
+	outputs []*sinkOutput,
+	now time.Time,
+) (records [][]byte, hasDamage bool) {
 	written := uint64(math.MaxUint64) // the sinks may have more than the journal has recorded
 	for _, o := range outputs {
 		written = min(written, o.lastSeqByStream[l.Stream])
@@ -176,7 +184,8 @@ func collectRecoveredRecords(l *journal.Leftovers, outputs []*sinkOutput, now ti
 		}
 	}
 
-	if damaged > 0 || l.IsFileDamaged {
+	hasDamage = damaged > 0 || l.IsFileDamaged
+	if hasDamage {
 		gap := tally.UnreadableRecords(max(damaged, 1), now)
 		records = append(records, record.AppendGap(nil, &gap, now))
 	}
@@ -190,5 +199,5 @@ func collectRecoveredRecords(l *journal.Leftovers, outputs []*sinkOutput, now ti
 		gap.Counts[tally.Ack] = l.Unsaved.Events
 		records = append(records, record.AppendOrigin(record.AppendGap(nil, &gap, now), l.Stream))
 	}
-	return records
+	return records, hasDamage
 }

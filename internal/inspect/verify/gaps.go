@@ -7,6 +7,7 @@ import (
 	"sort"
 	"strings"
 
+	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
@@ -224,8 +225,12 @@ func (v *Verifier) classifyAndReportGaps() {
 		switch g.Kind {
 		case Dropped:
 			v.counts.Dropped += g.Events
-			v.reportDoubt(Dropped, g.writer, g.line, "%s dropped %d events (%s), says the line at %s",
-				g.affectedRun.id, g.Events, g.Reason, g.line.at)
+			what := fmt.Sprintf("dropped %d events", g.Events)
+			if g.Reason == coverage.JournalDamaged {
+				what = "could not read an unknown number of earlier events"
+			}
+			v.reportDoubt(Dropped, g.writer, g.line, "%s %s (%s), says the line at %s",
+				g.affectedRun.id, what, g.Reason, g.line.at)
 		case Elsewhere:
 			v.counts.Elsewhere += g.Events
 			if g.attributeToSink() == probablyOtherSink && g.isLastSeqUnaccountedFor() {

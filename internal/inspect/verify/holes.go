@@ -226,7 +226,7 @@ func (v *Verifier) reportUnknownPredecessorEnd(r *proxyRun) {
 		return
 	}
 	v.reportDoubt(UnknownEnd, before, before.last,
-		"%s may have forwarded acknowledgements without a trace between %v and %v: it has no stop, and its journal was missing, or its disk was mounted again, as after a power cut or a disk that turned read-only",
+		"%s may have forwarded acknowledgements without a trace between %v and %v: it has no stop, and its journal was missing or damaged, or its disk was mounted again, as after a power cut or a disk that turned read-only",
 		before.id, before.last.writtenAt, r.start.writtenAt)
 }
 

@@ -20,6 +20,7 @@ type Leftovers struct {
 	Intents [][]byte // from a release that kept them as lines, oldest first
 
 	IsFileDamaged bool // any number of records may be gone
+	IsFileMissing bool // as before the first start; a process that closes the journal leaves its temporary file
 }
 
 // Leftover is a record whose lines were not known to be safe in every sink.
@@ -51,6 +52,10 @@ func (d *Dir) ReadLeftovers() (*Leftovers, error) {
 	}
 
 	l.Intents = parseLegacyIntents(content)
+	l.IsFileMissing = !slices.ContainsFunc([]string{recordsName, tmpRecordsName, legacyName}, func(name string) bool {
+		_, err := os.Stat(d.Path(name))
+		return err == nil
+	})
 	return l, nil
 }
 
