@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log"
+	"os"
 	"sync/atomic"
 	"time"
 
@@ -18,6 +19,7 @@ import (
 	"github.com/ackproxy/ackproxy/policy/audit"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 	"github.com/ackproxy/ackproxy/policy/chaos"
+	"github.com/ackproxy/ackproxy/policy/dlq"
 	"github.com/ackproxy/ackproxy/proxy"
 )
 
@@ -85,6 +87,43 @@ func Example_embed() {
 	// rejected: 1
 }
 
+// This example embeds the proxy with dead letters.
+func Example_deadLetters() {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	broker, config := startBroker()
+	defer broker.Close()
+	stateDir := must(os.MkdirTemp("", "ackproxy")) // a real program keeps its spool on a durable disk
+	defer os.RemoveAll(stateDir)
+
+	deadLetters := must(dlq.New(ctx, "dlq", []byte(`{"topic": "dlq.{topic}"}`), dlq.Deps{
+		Upstream:   &dlq.Upstream{Bootstrap: config.Upstream}, // also the source of the groups' delivery limits
+		StateDir:   stateDir,
+		Deliveries: true,
+		Notify:     func(message string) { log.Print(message) },
+	}))
+	defer deadLetters.Close()
+
+	config.Policies = must(policy.NewChain(
+		policy.Member{Policy: new(noRetries)},
+		// It comes last, so that it sees the Rejects of other policies. If it fails, no Reject is forwarded.
+		policy.Member{Policy: deadLetters, Filter: deadLetters, OnFailure: policy.FailRespond},
+	))
+	config.Observers = []policy.Observer{deadLetters}
+	server := must(proxy.New(config))
+	go server.Serve(ctx)
+	defer server.Shutdown(ctx)
+
+	if err := acknowledgeOneRecord(ctx, server.Addr(), kgo.AckRelease); err != nil {
+		log.Fatal(err)
+	}
+
+	reader := must(kgo.NewClient(kgo.SeedBrokers(config.Upstream...), kgo.ConsumeTopics("dlq.orders")))
+	defer reader.Close()
+	fmt.Println("dead letters:", reader.PollRecords(ctx, 1).NumRecords())
+	// Output: dead letters: 1
+}
+
 // This example injects an error code, as a Go test of a consumer would.
 func Example_injectError() {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
@@ -92,8 +131,8 @@ func Example_injectError() {
 	broker, config := startBroker()
 	defer broker.Close()
 
-	config.Policies = must(policy.NewChain())
-	config.DrainTimeout = time.Millisecond // the record stays locked, and no test waits for that
+	config.Policies = must(policy.NewChain()) // Invite needs a chain, even an empty one
+	config.DrainTimeout = time.Millisecond    // the record stays locked, and no test waits for that
 	server := must(proxy.New(config))
 	go server.Serve(ctx)
 	defer server.Shutdown(ctx)
@@ -134,7 +173,7 @@ func acknowledgeOneRecord(ctx context.Context, bootstrap string, status kgo.AckS
 
 // startBroker returns a broker in this process, and the configuration of a proxy for it, with free ports.
 func startBroker() (*kfake.Cluster, proxy.Config) {
-	broker := must(kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, "orders")))
+	broker := must(kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, "orders", "dlq.orders")))
 	broker.SetGroupConfigs("billing", map[string]string{"share.auto.offset.reset": "earliest"})
 
 	config := proxy.Defaults()
