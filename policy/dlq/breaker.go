@@ -77,6 +77,7 @@ func (b *breakers) notifyStateChange(group string, open bool) {
 		text = fmt.Sprintf("opened, because the group rejects more than %d records per second. Its rejects ",
 			b.config.Rate)
 		if b.config.Pass {
+			level = zerolog.ErrorLevel
 			text += "pass without dead letters"
 		} else {
 			text += "become releases"

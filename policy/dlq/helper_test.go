@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rs/zerolog"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -31,6 +32,7 @@ type rig struct {
 	state   string
 	config  map[string]any
 	notices noticeLog
+	log     noticeLog // the same messages as JSON
 	kept    records
 	topic   codec.UUID
 	limit   time.Duration // time limit for a decision
@@ -50,6 +52,11 @@ func (n *noticeLog) add(s string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.all = append(n.all, s)
+}
+
+func (n *noticeLog) Write(line []byte) (int, error) {
+	n.add(string(line))
+	return len(line), nil
 }
 
 func (n *noticeLog) has(part string) bool {
@@ -105,6 +112,7 @@ func (r *rig) start(further map[string]any) {
 	r.policy, err = New(r.t.Context(), "dlq", text, Deps{
 		StateDir:     r.state,
 		Notify:       r.notices.add,
+		Log:          new(zerolog.New(&r.log)),
 		Now:          r.now,
 		Deliveries:   true,
 		DeadLettered: r.report,

@@ -11,6 +11,7 @@ const lateAckWindow = time.Minute
 // lostRange is a range of records that the broker has archived, and whose last delivery ended without a dead letter.
 type lostRange struct {
 	sharePartition
+	topicName   string
 	first, last int64
 	dueAt       time.Time // from then on, no dead letter can come
 }
@@ -22,7 +23,13 @@ func (p *Policy) countLossNowOrLater(archived *archivedRange, first, last int64)
 		return
 	}
 	partition := archived.sharePartition()
-	l := lostRange{sharePartition: partition, first: first, last: last, dueAt: time.Now().Add(p.lateAckWindow)}
+	l := lostRange{
+		sharePartition: partition,
+		topicName:      archived.firstLetter.Topic,
+		first:          first,
+		last:           last,
+		dueAt:          time.Now().Add(p.lateAckWindow),
+	}
 	mayCome := archived.mayAckLate || (p.outbox.Spool() != nil && p.recent.hasAttemptInRange(partition, first, last))
 	if !mayCome || !p.losses.tryAdd(l) {
 		p.countLostRecords(l)
@@ -47,7 +54,7 @@ func (p *Policy) countLostRecords(l lostRange) {
 
 	p.metrics.lostWithoutDLQ.Add(lost)
 	if lost > 0 {
-		p.notices.Send(p.log.Error().Str("group", l.group), time.Minute,
+		p.notices.Send(p.log.Error().Str("source_topic", l.topicName).Str("group", l.group), time.Minute,
 			"the broker has archived records that have no dead letter (ackproxy report --records lost lists them)")
 	}
 }

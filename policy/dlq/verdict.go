@@ -127,11 +127,19 @@ var fallbackEffects = map[itemState]string{
 	stateClosed:    "connections are closed",
 }
 
-// warnOfFallback logs why dead letters reach neither their topic nor the spool. The breaker logs by itself.
-func (p *Policy) warnOfFallback(state itemState, err error) {
-	if effect := fallbackEffects[state]; effect != "" && err != nil && !errors.Is(err, errBreakerOpen) {
-		p.notices.Send(p.log.Error(), time.Minute,
-			fmt.Sprintf("dead letters cannot be written (%s), so %s", notices.Cause(err), effect))
+// logFallbacks logs why a partition's dead letters reach neither their topic nor the spool. The breaker logs by itself.
+func (w *writeJob) logFallbacks(p *partitionItems) {
+	var logged [len(itemStateNames)]bool
+	for _, it := range p.items {
+		effect := fallbackEffects[it.state]
+		if effect == "" || it.err == nil || logged[it.state] || errors.Is(it.err, errBreakerOpen) {
+			continue
+		}
+
+		logged[it.state] = true
+		event := w.policy.log.Error().Str("topic", it.topic).Str("source_topic", p.partition.Topic).Str("group", w.group.Name)
+		w.policy.notices.Send(event, time.Minute,
+			fmt.Sprintf("dead letters cannot be written (%s), so %s", notices.Cause(it.err), effect))
 	}
 }
 
@@ -315,6 +323,7 @@ func (w *writeJob) countResultsAndSetReason(verdict *policy.Verdict) {
 	var oversized, notHeldRanges, releasedAtLimit, withoutPayload int
 	var noPayloadReason string
 	for i := range w.partitions {
+		w.logFallbacks(&w.partitions[i])
 		notHeldRanges += len(w.partitions[i].notHeld)
 		if w.partitions[i].tooManyOffsets {
 			oversized++
@@ -347,7 +356,6 @@ func (w *writeJob) countResultsAndSetReason(verdict *policy.Verdict) {
 			text += " (" + notices.Cause(errs[f]) + ")"
 		}
 		phrases = append(phrases, text)
-		w.policy.warnOfFallback(itemState(f), errs[f])
 	}
 
 	if releasedAtLimit > 0 { // the explain command of earlier releases looks for this text

@@ -38,9 +38,9 @@ func (l *Limiter) Allow(subject string, interval time.Duration) bool {
 	return true
 }
 
-// Send logs an event, unless its message was logged within the interval.
+// Send logs an event, unless its message was logged with the same text fields within the interval.
 func (l *Limiter) Send(event Event, interval time.Duration, message string) {
-	if l.Allow(message, interval) {
+	if l.Allow(event.subject+message, interval) {
 		event.Msg(message)
 	}
 }

@@ -38,13 +38,18 @@ func (l Log) Error() Event { return l.WithLevel(zerolog.ErrorLevel) }
 
 // Event is a message that has not been sent yet.
 type Event struct {
-	fields *zerolog.Event // its methods accept nil
-	notify func(string)
+	fields  *zerolog.Event // its methods accept nil
+	subject string         // the values of the text fields
+	notify  func(string)
 }
 
-// Str adds a field.
+// Str adds a field, unless its value is empty.
 func (e Event) Str(key, value string) Event {
+	if value == "" {
+		return e
+	}
 	e.fields.Str(key, value)
+	e.subject += value + "\x00"
 	return e
 }
 

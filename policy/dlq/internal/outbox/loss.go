@@ -57,17 +57,37 @@ func newLetterLabel(entry io.WriterTo) any {
 func (o *Outbox) reportLoss(loss spool.Loss) {
 	o.LostTotal.Add(float64(loss.Entries))
 	reports := mergeLabelsIntoReports(loss.Labels)
-	text := fmt.Sprintf("dead letters are lost from the spool: %d in %s: %v. Unless their Rejects have failed, the records are not redelivered",
-		loss.Entries, loss.File, loss.Cause)
-	event := o.Log.Error().Str("file", loss.File).Int("dead_letters", loss.Entries)
-	if len(reports) > 0 {
-		first := reports[0]
-		event.Str("topic", first.Topic).Str("group", first.Group)
-		text += fmt.Sprintf(". The first is for %s/%d/%d in the group %s",
-			first.SourceTopic, first.Partition, first.First, first.Group)
-	}
-	event.Msg(text)
+	o.logLoss(loss, reports)
 	o.reportAsLost(reports)
+}
+
+// logLoss logs a line for each group and topic, and one for the dead letters without a label.
+func (o *Outbox) logLoss(loss spool.Loss, reports []policy.DeadLetterReport) {
+	type origin struct{ topic, sourceTopic, group string }
+	originOf := func(r policy.DeadLetterReport) origin { return origin{r.Topic, r.SourceTopic, r.Group} }
+	logLine := func(from origin, count int, example string) {
+		o.Log.Error().Str("file", loss.File).Int("dead_letters", count).
+			Str("topic", from.topic).Str("source_topic", from.sourceTopic).Str("group", from.group).
+			Msgf("dead letters are lost from the spool: %d in %s: %v. Unless their Rejects have failed, the records are not redelivered%s",
+				count, loss.File, loss.Cause, example)
+	}
+
+	counts := map[origin]int{}
+	var firstReports []policy.DeadLetterReport
+	for _, r := range reports {
+		if counts[originOf(r)] == 0 {
+			firstReports = append(firstReports, r)
+		}
+		counts[originOf(r)] += int(r.Last - r.First + 1)
+	}
+
+	for _, r := range firstReports {
+		logLine(originOf(r), counts[originOf(r)],
+			fmt.Sprintf(". The first is for %s/%d/%d in the group %s", r.SourceTopic, r.Partition, r.First, r.Group))
+	}
+	if unlabelled := loss.Entries - len(loss.Labels); unlabelled > 0 {
+		logLine(origin{}, unlabelled, "")
+	}
 }
 
 func (o *Outbox) reportAsLost(reports []policy.DeadLetterReport) {
