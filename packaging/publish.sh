@@ -9,17 +9,31 @@ image=${2:?write the image, without a tag} version=${3:?write the version}
 sha256sum --check --quiet checksums.txt >&2
 
 # A run that has failed halfway may be repeated, but a published version never changes.
+# is_published REFERENCE DIGEST CRANE_COMMAND… ends the script if the reference exists, and the command does not print the digest.
+is_published() {
+  local reference=$1 digest=$2 published
+  shift 2
+  if ! published=$("$tool" crane "$@" "$reference" 2>&1); then
+    [[ $published == *MANIFEST_UNKNOWN* || $published == *NAME_UNKNOWN* ]] && return 1
+    echo "Nothing was published, because the registry cannot be read: $published" >&2
+    exit 1
+  elif [[ $published != *"$digest"* ]]; then
+    echo "Nothing was published: $reference exists with other contents (re-run the failed job of its run, or release a new version)" >&2
+    exit 1
+  fi
+}
+
 declare -A digests
 for arch in amd64 arm64; do
   digests[$arch]=$("$tool" crane digest --tarball "ackproxy_${version}_image_$arch.tar")
-  if ! published=$("$tool" crane digest --platform "linux/$arch" "$image:$version" 2>&1); then
-    [[ $published == *MANIFEST_UNKNOWN* || $published == *NAME_UNKNOWN* ]] && continue
-    echo "Nothing was published, because the registry cannot be read: $published" >&2
-    exit 1
-  elif [ "$published" != "${digests[$arch]}" ]; then
-    echo "Nothing was published: $image:$version exists with other contents (release a new version)" >&2
-    exit 1
-  fi
+  is_published "$image:$version" "${digests[$arch]}" digest --platform "linux/$arch" || true # another push changes nothing
+done
+
+# Helm writes the time of the file into the manifest, so another push would change a chart's digest.
+charts=(ackproxy ackproxy-inject) new_charts=()
+for chart in "${charts[@]}"; do
+  checksum=$(sha256sum <"$chart-$version.tgz")
+  is_published "$image/charts/$chart:$version" "sha256:${checksum%% *}" manifest || new_charts+=("$chart")
 done
 
 for arch in amd64 arm64; do
@@ -32,8 +46,10 @@ echo "image=$digest"
 
 plain_http=false
 [[ $image != 127.0.0.1:* ]] || plain_http=true
-for chart in ackproxy ackproxy-inject; do
+for chart in "${new_charts[@]}"; do
   "$tool" helm push "--plain-http=$plain_http" "$chart-$version.tgz" "oci://$image/charts" >&2
+done
+for chart in "${charts[@]}"; do
   digest=$("$tool" crane digest "$image/charts/$chart:$version")
   echo "$chart=$digest"
 done

@@ -5,6 +5,8 @@ package packaging
 import (
 	"net"
 	"os/exec"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -53,11 +55,16 @@ func TestPublishToALocalRegistry(t *testing.T) {
 
 	image := address + "/owner/repository"
 	dist := writeDist(t, "go.mod")
-	for range 2 { // as after a failure of a later step
-		out := run(t, ".", "./publish.sh", dist, image, "1.2.3")
-		if want := "image=" + run(t, ".", crane, "digest", image+":1.2.3"); !strings.Contains(out, want) {
-			t.Errorf("got %s, want %s", out, want)
-		}
+	publish := func() []string {
+		return regexp.MustCompile(`(?m)^[a-z-]+=sha256:.*\n`).FindAllString(run(t, ".", "./publish.sh", dist, image, "1.2.3"), -1)
+	}
+	digests := publish()
+	if want := "image=" + run(t, ".", crane, "digest", image+":1.2.3"); len(digests) != 3 || digests[0] != want {
+		t.Errorf("got %q, want %q and two charts", digests, want)
+	}
+	run(t, dist, "sh", "-c", "touch -t 200001010000 *.tgz") // a repeated job downloads the files again
+	if again := publish(); !slices.Equal(again, digests) {
+		t.Errorf("a second run has published %q, want still %q", again, digests)
 	}
 
 	for _, arch := range []string{"amd64", "arm64"} {
@@ -74,4 +81,6 @@ func TestPublishToALocalRegistry(t *testing.T) {
 	wantRefusal(t, "exists with other contents", "./publish.sh", writeDist(t, "go.sum"), image, "1.2.3")
 	run(t, dist, "truncate", "--size=1", "ackproxy-1.2.3.tgz")
 	wantRefusal(t, "ackproxy-1.2.3.tgz: FAILED", "./publish.sh", dist, image+"-2", "1.2.3")
+	run(t, dist, "sh", "-c", "sha256sum ackproxy* > checksums.txt")
+	wantRefusal(t, "charts/ackproxy:1.2.3 exists with other contents", "./publish.sh", dist, image, "1.2.3")
 }

@@ -23,6 +23,7 @@ jobs:
     steps:
       - uses: actions/checkout@v5
         with:
+          fetch-depth: 0 # the tests of the packages upgrade from earlier releases
           persist-credentials: false
       - uses: actions/setup-go@v6
         with:
@@ -71,6 +72,10 @@ jobs:
         with:
           name: release
           path: dist
+      # It comes first, so that a repository that cannot have attestations publishes nothing.
+      - uses: actions/attest-build-provenance@v3
+        with:
+          subject-checksums: dist/checksums.txt
       - id: push
         run: |
           docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<< "$TOKEN"
@@ -78,9 +83,6 @@ jobs:
           packaging/publish.sh dist "$IMAGE" "${GITHUB_REF_NAME#v}" >> "$GITHUB_OUTPUT"
         env:
           TOKEN: ${{ github.token }}
-      - uses: actions/attest-build-provenance@v3
-        with:
-          subject-checksums: dist/checksums.txt
       - uses: actions/attest-build-provenance@v3
         with:
           subject-name: ${{ env.IMAGE }}
@@ -93,8 +95,14 @@ jobs:
         with:
           subject-name: ${{ env.IMAGE }}/charts/ackproxy-inject
           subject-digest: ${{ steps.push.outputs.ackproxy-inject }}
-      - run: >-
-          gh release create "$GITHUB_REF_NAME" dist/* --verify-tag --title "ackproxy ${GITHUB_REF_NAME#v}"
-          --notes "See [the changelog]($GITHUB_SERVER_URL/$GITHUB_REPOSITORY/blob/$GITHUB_REF_NAME/CHANGELOG.md)."
+      - name: Publish the files
+        run: |
+          # The release exists if the tag was made on GitHub's release page, or if this job is repeated.
+          if gh release view "$GITHUB_REF_NAME" > /dev/null; then
+            gh release upload "$GITHUB_REF_NAME" dist/* --clobber
+          else
+            gh release create "$GITHUB_REF_NAME" dist/* --verify-tag --title "ackproxy ${GITHUB_REF_NAME#v}" \
+              --notes "See [the changelog]($GITHUB_SERVER_URL/$GITHUB_REPOSITORY/blob/$GITHUB_REF_NAME/CHANGELOG.md)."
+          fi
         env:
           GH_TOKEN: ${{ github.token }}

@@ -91,7 +91,7 @@ func TestEveryValueOfTheChartIsKnown(t *testing.T) {
 }
 
 func TestLaterValuesOverride(t *testing.T) {
-	r := injectWith(t, "kind: Pod\nspec: "+podSpec, "runAsUser: 5\nimage: {tag: a}", "runAsUser: 6")
+	r := injectWith(t, "kind: Pod\nspec: "+podSpec, "runAsUser: 5\nimage: {repository: ackproxy, tag: a}", "runAsUser: 6")
 	contains(t, describe(t, r.Manifest), `"runAsUser":6`, "ackproxy:a")
 }
 
