@@ -353,10 +353,10 @@ func resetRecipes(t *testing.T, c *kafka.Cluster, kind client.Kind, takeOut, res
 
 	r.produceTo(each, 0, 1, 2)
 	r.awaitAccepted(m, 3*each)
-	ended := reset(func() { r.produceTo(each, 0, 1, 2) }, "--all-topics --to-latest", "")
+	ended := reset(func() { r.produceTo(each, 0, 1, 2) }, "--topic orders --to-latest", "")
 	deployed := time.Now().UTC().Format("2006-01-02T15:04:05.000Z")
 	r.produceTo(each, 0, 1, 2)
 	await(ended)
-	await(reset(func() {}, "--all-topics --to-datetime", deployed))
+	await(reset(func() {}, "--topic orders --to-datetime", deployed))
 	r.stopWithoutErrors(m)
 }
