@@ -13,8 +13,8 @@ func (p *Proxy) statesProxyStart() bool { return p.Status != nil || p.LastStatus
 
 // orderTime sorts the runs of a proxy. Several runs of a plugin can state the same start.
 func (p *Proxy) orderTime() time.Time {
-	if coverage.IsOfPlugin(p.Stream) {
-		return p.LastSeen
+	if coverage.IsOfPlugin(p.Stream) && !p.startEventAt.IsZero() {
+		return p.startEventAt
 	}
 	return p.startedAt
 }

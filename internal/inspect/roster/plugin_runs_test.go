@@ -1,6 +1,7 @@
 package roster
 
 import (
+	"strings"
 	"testing"
 )
 
@@ -16,6 +17,18 @@ func TestRestartOfAuditPlugin(t *testing.T) {
 		"no status yet":         {func(*index) {}, "a/2-plugin unknown ?", 1},
 		"with its proxy":        {func(x *index) { x.proxy("a/2-plugin", 5, 1, "s") }, "a/2-plugin running restarts=1 kills=1", 0},
 		"beside a built-in log": {func(x *index) { x.proxy("a/1", 99, 1, "s") }, "a/1 running", 0},
+		"with its proxy, and again before a status": {func(x *index) {
+			x.line("a/3-plugin", 1, 3, "0.8.0", strings.Replace(restart, "a/9", "a/2", 1), "")
+			x.proxy("a/3-plugin", 5, 1, "s")
+		}, "a/3-plugin running restarts=1 kills=1", 1},
+		"alone, and again before a status": {func(x *index) {
+			x.line("a/3-plugin", 1, 3, "0.8.0", strings.Replace(restart, "a/9", "a/2", 1), "")
+			x.proxy("a/3-plugin", 99, 1, "s")
+		}, "a/3-plugin running", 2},
+		"with its proxy, beside a proxy of the same name": {func(x *index) {
+			x.proxy("a/other-plugin", 500, 2, "s")
+			x.proxy("a/2-plugin", 5, 1, "s")
+		}, "a/2-plugin running restarts=1 kills=1; a/other-plugin running", 0},
 	} {
 		x := &index{}
 		x.proxy("a/9-plugin", 99, 50, "s")

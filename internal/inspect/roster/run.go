@@ -27,6 +27,7 @@ type Run struct {
 	journalTakenOver          bool // a later run has its journal for the audit topic
 	release                   string
 	firstEventAt, lastEventAt time.Time
+	startEventAt              time.Time // zero if its start event was not read
 	retainedSince             time.Time // when EvictStale first found it without a LastSeenAt
 
 	groups               []string
