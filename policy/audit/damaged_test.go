@@ -58,6 +58,29 @@ func TestDamagedJournalRecordIsAGap(t *testing.T) {
 	}
 }
 
+func TestJournalCutAtAPageIsAGap(t *testing.T) {
+	t.Parallel()
+	const firstSize = 64 << 10
+	dir := t.TempDir()
+	a := opened(t, Config{StateDir: dir, Sinks: []Sink{{Type: Writer, W: io.Discard}}})
+	defer stop(t, a)
+	settle(t, a)
+	for offset := range int64(200) {
+		intend(a, accept(t, offset))
+	}
+
+	// A full disk leaves a file that has grown only by a part.
+	for size, wantGaps := range map[int64]int{firstSize: 1, 10*firstSize + 4096: 0} {
+		copied := crashed(t, dir)
+		os.Truncate(filepath.Join(copied, "audit", "audit", "records"), size)
+		var out buffer
+		stop(t, opened(t, Config{StateDir: copied, Sinks: []Sink{{Type: Writer, W: &out}}, OnError: func(error) {}}))
+		if got := accountOf(t, "", out.lines()); len(got.gaps) != wantGaps {
+			t.Errorf("%d bytes: got %d events and the gaps %+v, want %d gaps", size, got.acks, got.gaps, wantGaps)
+		}
+	}
+}
+
 func TestUndecodableJournalRecordIsAGap(t *testing.T) {
 	t.Parallel()
 	var out buffer

@@ -63,6 +63,7 @@ func (d *Dir) parseRecordFile(content []byte, leftovers *Leftovers) error {
 	var settled uint64
 	switch {
 	case len(content) >= headerSize && bytes.HasPrefix(content, []byte(magic)):
+		leftovers.IsFileDamaged = uint64(len(content)) < max(growBy, le.Uint64(content[sizeOffset:]))
 		settled = le.Uint64(content[settledOffset:])
 		leftovers.Unsaved.Events = le.Uint64(content[unsavedOffset:])
 		leftovers.Unsaved.From = time.Unix(0, int64(le.Uint64(content[unsavedOffset+8:])))
@@ -79,10 +80,6 @@ func (d *Dir) parseRecordFile(content []byte, leftovers *Leftovers) error {
 		leftovers.IsFileDamaged = true
 	}
 
-	// A full disk can stop the growth of the file halfway, but not within a block.
-	if len(content) < growBy || len(content)%blockSize != 0 {
-		leftovers.IsFileDamaged = true
-	}
 	if leftovers.IsFileDamaged {
 		d.report(fmt.Errorf("%s is damaged, as after a power cut: the last audit events before it may be lost",
 			d.Path(recordsName)))

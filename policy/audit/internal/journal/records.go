@@ -15,8 +15,10 @@ import (
 
 // The file "records" has a header, and then blocks. All numbers are little-endian.
 //
-//	header  magic, 32 bytes | settled, 8 | unsaved events, 8 | their first time, 8 | their last, 8 | length of stream, 2 | stream
+//	header  magic, 24 bytes | size, 8 | settled, 8 | unsaved events, 8 | their first time, 8 | their last, 8 | length of stream, 2 | stream
 //	block   number of the entry, 8 | tag, 8 | data, 240
+//
+// The file has at least the size in its header, unless it was cut. Releases before 0.12.0 write 0, and ignore it.
 //
 // An entry takes as many blocks as it needs, anywhere in the file, so a request that waits long for its response holds
 // up no other. Free blocks are reused last in, first out, so few pages are resident.
@@ -34,6 +36,7 @@ const (
 	magicPrefix    = "ackproxy records "
 	magic          = magicPrefix + "1\n"
 
+	sizeOffset    = 24
 	settledOffset = 32
 	unsavedOffset = 40
 	streamOffset  = 64
@@ -142,6 +145,7 @@ func (r *recordFile) ensureFreeBlocks(blocks int, beyondLimit bool) error {
 			r.entryByFirstBlock = append(r.entryByFirstBlock, nil)
 		}
 		r.size = size
+		r.writeUint64At(uint64(size), sizeOffset)
 	}
 
 	return nil
@@ -365,6 +369,7 @@ func (r *recordFile) openAndWriteHeaderAndEntries(name string) error {
 	stream := r.stream[:min(len(r.stream), headerSize-streamOffset-2)]
 	header := make([]byte, streamOffset, headerSize)
 	copy(header, magic)
+	le.PutUint64(header[sizeOffset:], uint64(r.size))
 	header = le.AppendUint16(header, uint16(len(stream)))
 	header = append(header, stream...)
 	r.writeAtOrAbandonFile(header, 0)
