@@ -275,7 +275,7 @@ func (w *writeJob) buildRecord(ctx context.Context, it *deadLetterItem, src *rec
 	if retriableErr != nil && !w.policy.config.OmitPayload && w.willBeRedelivered(it) {
 		it.err = retriableErr
 		it.skipSpool = true
-		if w.policy.notices.Allow("fetching "+deadLetter.Topic+" again for "+deadLetter.Group, time.Minute) {
+		if w.policy.notices.AllowCase("fetching again", deadLetter.Topic+" "+deadLetter.Group, time.Minute) {
 			w.policy.log.Warn().Str("source_topic", deadLetter.Topic).Str("group", deadLetter.Group).
 				Msgf("rejected records will be delivered again, for example %s/%d/%d: %v",
 					deadLetter.Topic, deadLetter.Partition, deadLetter.Offset, retriableErr)

@@ -38,9 +38,9 @@ func (l Log) Error() Event { return l.WithLevel(zerolog.ErrorLevel) }
 
 // Event is a message that has not been sent yet.
 type Event struct {
-	fields  *zerolog.Event // its methods accept nil
-	subject string         // the values of the text fields
-	notify  func(string)
+	fields   *zerolog.Event // its methods accept nil
+	caseName string         // the values of the text fields
+	notify   func(string)
 }
 
 // Str adds a field, unless its value is empty.
@@ -49,7 +49,7 @@ func (e Event) Str(key, value string) Event {
 		return e
 	}
 	e.fields.Str(key, value)
-	e.subject += value + "\x00"
+	e.caseName += value + "\x00"
 	return e
 }
 
