@@ -90,21 +90,33 @@ func namesPause(f findings.Finding, m *member, p period) bool {
 // mayBeChance reports whether a short pause has room for fewer than ten of the deliveries that were usual before a time.
 // A report omits such a pause, because random arrivals cause it too. On a busy machine, deliveries are fewer and larger.
 func mayBeChance(length time.Duration, deliveries []client.Event, before time.Time) bool {
+	var usualInterval time.Duration
+	for partition := range int32(brokers) {
+		var times []time.Time
+		for _, delivery := range deliveries {
+			if delivery.Partition == partition && delivery.At.Before(before) {
+				times = append(times, delivery.At)
+			}
+		}
+		slices.SortFunc(times, time.Time.Compare)
+		usualInterval = max(usualInterval, meanIntervalOfLatestFlow(times))
+	}
+	return length < alwaysNamed && length-pauseMargin < 10*usualInterval
+}
+
+// meanIntervalOfLatestFlow leaves out pauses. Like a report, it looks beyond a pause only if less than a minute follows it.
+func meanIntervalOfLatestFlow(times []time.Time) time.Duration {
 	var flowed time.Duration
 	var intervals int
-	last := map[int32]time.Time{}
-	byTime := func(a, b client.Event) int { return a.At.Compare(b.At) }
-	for _, delivery := range slices.SortedFunc(slices.Values(deliveries), byTime) {
-		interval := delivery.At.Sub(last[delivery.Partition])
-		last[delivery.Partition] = delivery.At
-		if delivery.At.Before(before) && interval < mayBeNamed {
+	for i := len(times) - 1; i > 0; i-- {
+		if interval := times[i].Sub(times[i-1]); interval < mayBeNamed {
 			flowed += interval
 			intervals++
+		} else if flowed >= time.Minute {
+			break
 		}
 	}
-
-	usualInterval := flowed / time.Duration(max(intervals, 1))
-	return length < alwaysNamed && length-pauseMargin < 10*usualInterval
+	return flowed / time.Duration(max(intervals, 1))
 }
 
 // printStalls holds the findings of the whole run against the ledgers. It reports whether each long pause of a proxied
