@@ -14,7 +14,8 @@ is_published() {
   local reference=$1 digest=$2 published
   shift 2
   if ! published=$("$tool" crane "$@" "$reference" 2>&1); then
-    [[ $published == *MANIFEST_UNKNOWN* || $published == *NAME_UNKNOWN* ]] && return 1
+    # A registry may deny that a new package can be read. Whoever cannot read an existing package cannot replace it.
+    [[ $published =~ MANIFEST_UNKNOWN|NAME_UNKNOWN|DENIED ]] && return 1
     echo "Nothing was published, because the registry cannot be read: $published" >&2
     exit 1
   elif [[ $published != *"$digest"* ]]; then

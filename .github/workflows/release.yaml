@@ -97,9 +97,10 @@ jobs:
           subject-digest: ${{ steps.push.outputs.ackproxy-inject }}
       - name: Publish the files
         run: |
-          # The release exists if the tag was made on GitHub's release page, or if this job is repeated.
+          # The release exists if the owner has drafted it, or if this job is repeated.
           if gh release view "$GITHUB_REF_NAME" > /dev/null; then
             gh release upload "$GITHUB_REF_NAME" dist/* --clobber
+            gh release edit "$GITHUB_REF_NAME" --draft=false
           else
             gh release create "$GITHUB_REF_NAME" dist/* --verify-tag --title "ackproxy ${GITHUB_REF_NAME#v}" \
               --notes "See [the changelog]($GITHUB_SERVER_URL/$GITHUB_REPOSITORY/blob/$GITHUB_REF_NAME/CHANGELOG.md)."
