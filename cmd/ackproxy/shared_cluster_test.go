@@ -31,7 +31,7 @@ type tenant struct {
 	proxy   *clitest.Instance
 
 	requests, authentications, connections atomic.Int64
-	refusesPassword, hangsUp               atomic.Bool
+	refusesPassword, hangsUp, resets       atomic.Bool
 }
 
 type countingListener struct {
@@ -46,8 +46,21 @@ func (l countingListener) Accept() (net.Conn, error) {
 		if err != nil || !l.tenant.hangsUp.Load() {
 			return conn, err
 		}
-		conn.Close()
+		go hangUp(conn.(*net.TCPConn), l.tenant.resets.Load())
 	}
+}
+
+// hangUp ends a connection in a chosen way. A plain Close resets it only if the request happens to have arrived, and
+// franz-go dials twice more after a reset.
+func hangUp(conn *net.TCPConn, reset bool) {
+	defer conn.Close()
+	if reset {
+		conn.Read(make([]byte, 1))
+		conn.SetLinger(0)
+		return
+	}
+	conn.CloseWrite()
+	io.Copy(io.Discard, conn)
 }
 
 func newTenant(t *testing.T) *tenant {
@@ -193,6 +206,16 @@ func TestLoadOnTheCluster(t *testing.T) {
 			x.start("")
 			aMinute()
 			x.wantAtMost(30, "connections in the second minute", &x.connections, aMinute)
+			x.hangsUp.Store(false)
+			x.stop()
+		},
+		"balancer resets connections": func(x *tenant) {
+			const probes, attempts, dialsPerAttempt = 13, 2 * 3, 6 // two clients, which wait 24 s or more
+			x.hangsUp.Store(true)
+			x.resets.Store(true)
+			x.start("")
+			aMinute()
+			x.wantAtMost(probes+attempts*dialsPerAttempt, "connections in the second minute", &x.connections, aMinute)
 			x.hangsUp.Store(false)
 			x.stop()
 		},
