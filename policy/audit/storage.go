@@ -138,7 +138,7 @@ func (s *journalStorage) openJournal(
 	now time.Time,
 ) (*journal.Journal, error) {
 	recovered, hasDamage := collectRecoveredRecords(s.leftovers, outputs, now)
-	s.mayLackRecords = hasDamage || s.leftovers.IsFileMissing
+	s.mayLackRecords = hasDamage || (s.leftovers.IsFileMissing && !s.previous.Stopped) // 0.4.0 removes the file at a stop
 	j, err := journal.New(journal.Config{
 		Dir:         s.dir,
 		Stream:      stream,
