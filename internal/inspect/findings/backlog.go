@@ -57,7 +57,7 @@ func sumPartitionLags(v *ledger.View, b *backlog) (problem string) {
 		case p.Start < 0:
 			records := p.Log.End - p.Log.Start
 			recordsWait := records > p.Log.Arrived[ledger.Age10s] || (records > 0 && b.assignedMembers == 0)
-			if account.Lowest > 0 || recordsWait {
+			if account.Lowest.IsSet() || recordsWait {
 				b.unstartedPartitions++
 			}
 			continue

@@ -103,105 +103,148 @@ func (b *backlog) hasLagThoughLogShowsAllSettled(v *ledger.View, row *Topic) boo
 		b.now.Sub(b.lastDeliveryTime(v)) > micros.FromDuration(long)
 }
 
-// classifyBacklog decides whether the backlog drains. It returns either a check result or a finding.
+// classifyBacklog decides whether the backlog drains. It returns either a check result or a finding. Each step relies
+// on the steps before it.
 func classifyBacklog(v *ledger.View, b *backlog) (explainedCheck, []Finding) {
-	found := func(f Finding) (explainedCheck, []Finding) { return explainedCheck{}, []Finding{f} }
-	topic := displayName(b.topic.Title())
-	noMembers := b.group.Described && b.assignedMembers == 0
-
-	// Without the log, the lag includes held records, and a job may take a while.
-	overdue := b.olderThan[ledger.Age1m] > 0 || (b.isFullyLogged && b.olderThan[ledger.Age10s] > 0)
-
-	// Each member may hold a long job, and a marker that ends a partition can stay unsettled for good.
-	mayBeHeld := !b.isFullyLogged && !noMembers &&
-		b.olderThan[ledger.Age10s] <= int64(b.partitionsWithLag+b.assignedMembers)
-	idle := b.isFullyLogged && b.held == 0 &&
-		b.now.Sub(b.lastDeliveryTime(v)) > micros.FromDuration(sharelag.Ages[ledger.Age30s])
-	rate, grows := b.detectSustainedGrowth()
-	neglected := findNeglectedPartition(v, b)
-	allOldRecordsHeld := b.olderThan[ledger.Age10s] == 0 && b.held > 0 && b.oldestAge > sharelag.Ages[ledger.Age10s]
-	isMoving := b.arrivalRate > 0 || (b.finishRate > 0 && !b.stalled)
-
-	switch {
-	case b.txnBlocked != nil && b.countBehindOpenTxn(b.txnBlocked) > b.txnBlocked.Broker.Log.Arrived[ledger.Age1m]:
-		return found(b.newOpenTxnFinding())
-	case b.txnBlocked != nil && b.olderThan[ledger.Age10s] == 0:
-		return checkInconclusive(
-			"Records wait for a producer's transaction, which is still open. Look again in a minute."), nil
-	case b.olderThan[ledger.Age10s] == 0 && noMembers && b.lag > 0,
-		b.olderThan[ledger.Age30s] == 0 && b.olderThan[ledger.Age10s] > 0 && noMembers:
-		return checkInconclusive("The group has no member, and the records are new. Look again in a minute."), nil
-	case allOldRecordsHeld && grows:
-		return checkInconclusive(
-				"Members hold the older records, and more has arrived lately than was finished. Look again in a minute."),
-			nil
-	case allOldRecordsHeld && b.hasRepeats && b.finishRate == 0:
-		return checkInconclusive("Members hold records that have come again, and nothing was finished lately."), nil
-	case allOldRecordsHeld:
-		return checkPassed("Members hold %s of them. None of the others is older than 10 s.",
-			english.GroupDigits(b.held)), nil
-	case b.olderThan[ledger.Age10s] == 0:
-		return checkPassed("None of the waiting records is older than 10 s."), nil
-	case mayBeHeld:
+	if b.txnBlocked != nil && b.countBehindOpenTxn(b.txnBlocked) > b.txnBlocked.Broker.Log.Arrived[ledger.Age1m] {
+		return explainedCheck{}, []Finding{b.newOpenTxnFinding()}
+	}
+	if b.olderThan[ledger.Age10s] == 0 {
+		return b.checkYoungBacklog(), nil
+	}
+	if b.hasNoMembers() && b.olderThan[ledger.Age30s] == 0 {
+		return newRecordsWithoutMember, nil
+	}
+	if b.mayBeHeldOrMarkers() {
 		return checkInconclusive(
 			"That may be transaction markers, or jobs that are held. Give the newest logs of all members."), nil
-	case noMembers, idle && b.olderThan[ledger.Age30s] > 0:
-		cause := CauseNotFetching
-		if noMembers {
-			cause = CauseNoMembers
-		}
+	}
 
-		text := "The members of %s receive nothing, and %s %s."
-		if noMembers {
-			text = "Nobody fetches from %s, and %s %s."
-		}
-		if v.WorksUnlogged(b.topic) && !v.Offline() {
-			cause = CauseProxySilent
-		}
+	if b.hasNoMembers() || (b.isIdle(v) && b.olderThan[ledger.Age30s] > 0) {
+		return explainedCheck{}, []Finding{b.newUnfetchedTopicFinding(v)}
+	}
+	if neglected := findNeglectedPartition(v, b); neglected != nil {
+		return explainedCheck{}, []Finding{b.newNeglectedPartitionFinding(neglected)}
+	}
+	return b.classifyByRates(v)
+}
 
-		f := b.newBehindFinding(cause, text, topic, english.GroupedCount(b.lag, "record"),
-			english.OneOrMany(b.lag, "waits", "wait"))
-		f.span.From = b.lastDeliveryTime(v)
-		return found(f)
-	case neglected != nil:
-		lag := *neglected.Broker.Lag
-		f := b.newBehindFinding(CauseNotFetching, "Partition %d of %s has no deliveries, and %s %s there.",
-			neglected.Index, topic, english.GroupedCount(lag, "record"), english.OneOrMany(lag, "waits", "wait"))
-		f.addEvidence("It is assigned to %s.", joinFirstFew(b.assignedMemberNames(neglected)))
-		f.Partition = &neglected.Index
-		f.span.From = neglected.LastDelivery
-		return found(f)
+var newRecordsWithoutMember = checkInconclusive(
+	"The group has no member, and the records are new. Look again in a minute.")
+
+func (b *backlog) hasNoMembers() bool { return b.group.Described && b.assignedMembers == 0 }
+
+// mayBeHeldOrMarkers reports whether the old records are too few to judge without a complete log. Each member may hold
+// a long job, and a marker that ends a partition can stay unsettled for good.
+func (b *backlog) mayBeHeldOrMarkers() bool {
+	return !b.isFullyLogged && !b.hasNoMembers() &&
+		b.olderThan[ledger.Age10s] <= int64(b.partitionsWithLag+b.assignedMembers)
+}
+
+// isIdle reports whether the log shows that the members hold nothing, and have long received nothing.
+func (b *backlog) isIdle(v *ledger.View) bool {
+	return b.isFullyLogged && b.held == 0 &&
+		b.now.Sub(b.lastDeliveryTime(v)) > micros.FromDuration(sharelag.Ages[ledger.Age30s])
+}
+
+// checkYoungBacklog is for a backlog in which no record has waited for a member for more than 10 s.
+func (b *backlog) checkYoungBacklog() explainedCheck {
+	holdsOldRecords := b.held > 0 && b.oldestAge > sharelag.Ages[ledger.Age10s]
+	_, grows := b.detectSustainedGrowth()
+
+	switch {
+	case b.txnBlocked != nil:
+		return checkInconclusive(
+			"Records wait for a producer's transaction, which is still open. Look again in a minute.")
+	case b.hasNoMembers() && b.lag > 0:
+		return newRecordsWithoutMember
+	case !holdsOldRecords:
+		return checkPassed("None of the waiting records is older than 10 s.")
+	case grows:
+		return checkInconclusive(
+			"Members hold the older records, and more has arrived lately than was finished. Look again in a minute.")
+	case b.hasRepeats && b.finishRate == 0:
+		return checkInconclusive("Members hold records that have come again, and nothing was finished lately.")
+	}
+	return checkPassed("Members hold %s of them. None of the others is older than 10 s.", english.GroupDigits(b.held))
+}
+
+// classifyByRates is for a backlog with old records, from which members fetch.
+func (b *backlog) classifyByRates(v *ledger.View) (explainedCheck, []Finding) {
+	// Without the log, the lag includes held records, and a job may take a while.
+	overdue := b.olderThan[ledger.Age1m] > 0 || b.isFullyLogged
+	rate, grows := b.detectSustainedGrowth()
+	finishesFaster := b.finishRate > rateMargin*b.arrivalRate
+	isFinishing := b.finishRate > 0 && !b.stalled
+
+	switch {
 	case b.measuredFor == 0:
 		return checkInconclusive("This needs a second look at the brokers, some seconds later."), nil
 	case b.finishRate == 0 && b.measuredFor < sharelag.Ages[ledger.Age30s]:
 		return checkInconclusive("Nothing was finished within %s. Large batches look like that, too. Give the newest logs of all members, or run ackproxy live.",
 			FormatDuration(b.measuredFor)), nil
 	case grows && overdue:
-		return found(b.newTooSlowFinding("More arrives in %s than is finished: %s against %s.", rate))
-	case b.finishRate > rateMargin*b.arrivalRate && b.measuredFor < b.holdP90:
+		f := b.newTooSlowFinding("More arrives in %s than is finished: %s against %s.", rate)
+		return explainedCheck{}, []Finding{f}
+	case finishesFaster && b.measuredFor < b.holdP90:
 		return checkInconclusive(
 				"A batch has ended lately, but batches take longer than the brokers were watched. Look again in a minute."),
 			nil
-	case b.finishRate > rateMargin*b.arrivalRate && !b.stalled:
-		left := time.Duration(float64(b.lag) / (b.finishRate - b.arrivalRate) * float64(time.Second))
-		// A pause of the producers, or an old broker snapshot, is no ground for a long forecast.
-		grewLately := float64(b.arrivedWithin[ledger.Age1m]) > b.finishRate*sharelag.Ages[ledger.Age1m].Seconds()
-		if micros.FromDuration(left) > 10*micros.Minute &&
-			(grewLately || v.End.Sub(micros.FromTime(v.Brokers.At)) > ledger.MinTroubleDuration) {
-			return checkInconclusive("It has not drained for long enough to tell. Look again in a minute."), nil
-		}
-		return checkPassed("It drains in about %s: %s arrive, and %s are finished.",
-			FormatDuration(left.Round(time.Second)), formatRate(b.arrivalRate), formatRate(b.finishRate)), nil
-	case b.olderThan[ledger.Age1m] > 0 && isMoving:
-		return found(b.newTooSlowFinding("The backlog of %s does not drain: %s arrive, and %s are finished.",
-			b.arrivalRate))
-	case b.finishRate == 0 || b.stalled:
+	case finishesFaster && !b.stalled:
+		return b.forecastDrain(v), nil
+	case b.olderThan[ledger.Age1m] > 0 && (b.arrivalRate > 0 || isFinishing):
+		f := b.newTooSlowFinding("The backlog of %s does not drain: %s arrive, and %s are finished.", b.arrivalRate)
+		return explainedCheck{}, []Finding{f}
+	case !isFinishing:
 		return checkInconclusive("Nothing was finished lately. Long jobs look like that, too. Look again in a minute."),
 			nil
 	}
 
 	return checkInconclusive("It does not drain yet: %s arrive, and %s are finished. Look again in a minute.",
 		formatRate(b.arrivalRate), formatRate(b.finishRate)), nil
+}
+
+// forecastDrain is for a backlog in which more is finished than arrives.
+func (b *backlog) forecastDrain(v *ledger.View) explainedCheck {
+	left := time.Duration(float64(b.lag) / (b.finishRate - b.arrivalRate) * float64(time.Second))
+
+	// A pause of the producers, or an old broker snapshot, is no ground for a long forecast.
+	grewLately := float64(b.arrivedWithin[ledger.Age1m]) > b.finishRate*sharelag.Ages[ledger.Age1m].Seconds()
+	isSnapshotOld := v.End.Sub(micros.FromTime(v.Brokers.At)) > ledger.MinTroubleDuration
+	if micros.FromDuration(left) > 10*micros.Minute && (grewLately || isSnapshotOld) {
+		return checkInconclusive("It has not drained for long enough to tell. Look again in a minute.")
+	}
+
+	return checkPassed("It drains in about %s: %s arrive, and %s are finished.",
+		FormatDuration(left.Round(time.Second)), formatRate(b.arrivalRate), formatRate(b.finishRate))
+}
+
+// newUnfetchedTopicFinding is for a topic without members, or whose members receive nothing.
+func (b *backlog) newUnfetchedTopicFinding(v *ledger.View) Finding {
+	cause := CauseNotFetching
+	text := "The members of %s receive nothing, and %s %s."
+	if b.hasNoMembers() {
+		cause = CauseNoMembers
+		text = "Nobody fetches from %s, and %s %s."
+	}
+	if v.WorksUnlogged(b.topic) && !v.Offline() {
+		cause = CauseProxySilent
+	}
+
+	f := b.newBehindFinding(cause, text, displayName(b.topic.Title()), english.GroupedCount(b.lag, "record"),
+		english.OneOrMany(b.lag, "waits", "wait"))
+	f.span.From = b.lastDeliveryTime(v)
+	return f
+}
+
+func (b *backlog) newNeglectedPartitionFinding(neglected *ledger.Account) Finding {
+	lag := *neglected.Broker.Lag
+	f := b.newBehindFinding(CauseNotFetching, "Partition %d of %s has no deliveries, and %s %s there.", neglected.Index,
+		displayName(b.topic.Title()), english.GroupedCount(lag, "record"), english.OneOrMany(lag, "waits", "wait"))
+	f.addEvidence("It is assigned to %s.", joinFirstFew(b.assignedMemberNames(neglected)))
+	f.Partition = &neglected.Index
+	f.span.From = neglected.LastDelivery
+	return f
 }
 
 // findNeglectedPartition returns a partition in which old records wait, although none is held or was delivered lately.

@@ -35,7 +35,7 @@ func (l *Ledger) addDeliveredCounts(b *Batch, delivery *deliveryRange, records i
 
 	l.updateMemberAndTopicCells(b.Member, delivery, b.Acquired, func(c *Cell) {
 		c.Delivered += records
-		c.extent.merge(&deliveredOffsets{Lowest: delivery.first + 1})
+		c.extent.merge(&deliveredOffsets{Lowest: someOffset(delivery.first)})
 		if delivery.deliveryCount > 1 {
 			c.Redelivered += records
 		}

@@ -262,14 +262,14 @@ func (l *Ledger) countQuotaThrottling(e *story.Event, b *Batch, p *Partition) {
 // applyAcquiredRange applies one range of a share.acquire event. Its markers are no records.
 func (l *Ledger) applyAcquiredRange(e *story.Event, b *Batch, p *Partition, r *event.Delivery) {
 	if r.Count == 1 {
-		first := int64(r.First) + 1
-		p.firstLoggedOffset = Earliest(p.firstLoggedOffset, first)
+		first := someOffset(int64(r.First))
+		p.firstLoggedOffset.lowerTo(first)
 		l.updateMemberAndTopicCells(b.Member, &deliveryRange{partition: p}, b.Acquired, func(c *Cell) {
 			c.extent.merge(&deliveredOffsets{
-				Lowest:               first,
-				lowestFirstDelivery:  first,
-				highestFirstDelivery: int64(r.Last) + 1,
-				highestAt:            b.Acquired,
+				Lowest:              first,
+				lowestFirstDelivery: first,
+				firstDeliveriesEnd:  int64(r.Last) + 1,
+				highestAt:           b.Acquired,
 			})
 		})
 	}

@@ -78,7 +78,7 @@ func (v *View) partitionConsumedSince(account *Account) micros.Time {
 	switch {
 	case v.autoOffsetReset(account.Topic) == "earliest":
 		from = began.loggedSince
-	case account.Lowest == 0, v.isFirstDeliveryAfterGroupStartup(account):
+	case !account.Lowest.IsSet(), v.isFirstDeliveryAfterGroupStartup(account):
 		from = began.firstDeliveryAt
 	}
 	return max(from, v.From.Add(MinTroubleDuration), micros.FromTime(v.CompleteSince))
@@ -87,12 +87,12 @@ func (v *View) partitionConsumedSince(account *Account) micros.Time {
 // CountBypassed counts the offsets before a partition's first delivery that are known to have arrived while the group
 // was at work.
 func (v *View) CountBypassed(account *Account) int64 {
-	if account.Lowest == 0 || !account.Broker.HasLag() {
+	if !account.Lowest.IsSet() || !account.Broker.HasLag() {
 		return 0
 	}
 	first := v.Brokers.FirstSince(account.Broker, v.partitionConsumedSince(account))
-	before := account.History.At(first, max(first, account.Lowest-2))
-	if first == account.Broker.Log.End || first >= account.Lowest-1 || before.Value.Highest > 0 {
+	before := account.History.At(first, max(first, account.Lowest.Offset()-1))
+	if first == account.Broker.Log.End || first >= account.Lowest.Offset() || before.Value.Highest > 0 {
 		return 0
 	}
 	return before.Size()
@@ -111,13 +111,13 @@ func (v *View) CountUnreached(account *Account) int64 {
 // isUnstarted reports whether the brokers know the partition, and it has neither a delivery nor a start offset.
 func (account *Account) isUnstarted() bool {
 	isReported := account.Broker != nil && account.Broker.Log != nil
-	return isReported && account.Lowest <= 0 && account.Broker.Start < 0
+	return isReported && !account.Lowest.IsSet() && account.Broker.Start < 0
 }
 
 // isFirstDeliveryAfterGroupStartup reports whether the first delivery of a partition is no part of its group's start:
 // it is much later, or a member has left before it.
 func (v *View) isFirstDeliveryAfterGroupStartup(account *Account) bool {
-	at := account.timeOffsetWasPassed(account.Lowest - 1)
+	at := account.timeOffsetWasPassed(account.Lowest.Offset())
 	leftBefore := func(m *Member) bool { return v.IsGone(m) && m.LastSeen < at.Add(-account.Topic.Width) }
 	return at > v.startsByGroup[account.Topic.Group.Name].startedUpBy.Add(account.Topic.Width) ||
 		slices.ContainsFunc(v.ByGroup[account.Topic.Group.Name], leftBefore)

@@ -87,12 +87,12 @@ type Partition struct {
 	historyEvictedBelow int64
 	marksEvictedBelow   int64 // applies to markers and endings
 
-	// one more than the lowest offset whose first share.acquire was read, also before the period
-	firstLoggedOffset      int64
-	firstOffsetAfterPeriod int64       // one more than the lowest offset that was first delivered after the period
-	Highest                int64       // the highest offset that was delivered
-	AdvancedAt             micros.Time // the latest first delivery of a record
-	advancedBeforePeriodAt micros.Time // the latest first delivery before Options.Since
+	// the lowest offset whose first share.acquire was read, also before the period
+	firstLoggedOffset      OptionalOffset
+	firstOffsetAfterPeriod OptionalOffset // the lowest offset that was first delivered after the period
+	Highest                int64          // the highest offset that was delivered
+	AdvancedAt             micros.Time    // the latest first delivery of a record
+	advancedBeforePeriodAt micros.Time    // the latest first delivery before Options.Since
 	LastDelivery           micros.Time
 	LastAccept             micros.Time
 	lastEventAt            micros.Time

@@ -1,7 +1,6 @@
 package ledger
 
 import (
-	"cmp"
 	"maps"
 	"slices"
 
@@ -59,11 +58,11 @@ func (v *View) PauseRiskOf(t *Topic) (risk PauseRisk) {
 	othersMaySkip := !complete && !v.OneProxy && !v.StartsAtEarliest(t.Group.Name)
 	for _, account := range v.Accounts[t] {
 		delivered := account.advancedBeforePeriodAt > 0 ||
-			(account.Lowest > 0 && account.timeOffsetWasPassed(account.Lowest-1) <= paused)
+			(account.Lowest.IsSet() && account.timeOffsetWasPassed(account.Lowest.Offset()) <= paused)
 		suspect := named[account.Index] || othersMaySkip
 		first, known := v.firstOffsetSince(account, risk.Since)
 		switch {
-		case delivered || !suspect || account.Lowest == 1:
+		case delivered || !suspect || account.Lowest == someOffset(0):
 			delete(named, account.Index)
 		case known:
 			risk.addPartition(v, account, first)
@@ -106,7 +105,11 @@ func (v *View) firstOffsetSince(account *Account, since micros.Time) (offset int
 }
 
 func (r *PauseRisk) addPartition(v *View, account *Account, first int64) {
-	begins := cmp.Or(account.Lowest, account.Broker.Start+1) - 1 // where the group has begun; negative: nowhere yet
+	begins := account.Broker.Start // where the group has begun; negative: nowhere yet
+	if account.Lowest.IsSet() {
+		begins = account.Lowest.Offset()
+	}
+
 	switch {
 	case begins > first:
 		r.skippedRanges = append(r.skippedRanges, deliveryEnd{

@@ -336,11 +336,11 @@ func (v *View) addArrivalsAndLagToTimeline(
 			continue
 		}
 
-		delivered := account.firstOffsetOfPeriodPlusOne() - 1
+		delivered := account.firstOffsetOfPeriod().Offset()
 		if n := sort.Search(len(account.progress), func(i int) bool {
 			return account.progress[i].highestAt > at
 		}); n > 0 {
-			delivered = account.progress[n-1].highestFirstDelivery
+			delivered = account.progress[n-1].firstDeliveriesEnd
 		}
 
 		table.Add(timeline.Key{

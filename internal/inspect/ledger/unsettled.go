@@ -84,7 +84,7 @@ func (v *View) addUnsettledRange(account *Account, b *Batch, delivery *deliveryR
 			}
 		}
 		if latest.state == stateInFlight { // it may be from before the period
-			account.Lowest = Earliest(account.Lowest, r.First+1)
+			account.Lowest.lowerTo(someOffset(r.First))
 		}
 	}
 }
