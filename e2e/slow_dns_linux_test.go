@@ -44,8 +44,12 @@ type dnsRig struct {
 	moves int
 }
 
-// dnsZones has the *dnsRig of each zone.
+// dnsZones has the dnsZone of each name.
 var dnsZones sync.Map
+
+type dnsZone interface {
+	respond(name string, isFirstServer bool) fakedns.Response
+}
 
 func TestSlowDNS(t *testing.T) {
 	startNameServers(t)
@@ -59,6 +63,8 @@ func TestSlowDNS(t *testing.T) {
 			r.runCommands()
 		})
 	}
+
+	t.Run("swapped", testSwappedAddresses)
 
 	t.Run("expired", func(t *testing.T) {
 		r := newDNSRig(t, "expired", false)
@@ -95,7 +101,7 @@ func startNameServers(t *testing.T) {
 	for i, address := range []string{"127.0.0.53:53", "127.0.0.54:53"} {
 		fakedns.Listen(t, address, func(name string) fakedns.Response {
 			if r, ok := dnsZones.Load(strings.Split(name, ".")[1]); ok {
-				return r.(*dnsRig).respond(name, i == 0)
+				return r.(dnsZone).respond(name, i == 0)
 			}
 			return fakedns.Response{}
 		})

@@ -46,8 +46,9 @@ func (s *Server) acceptClient(route *topology.Route, socket net.Conn) {
 	s.metrics.connectionsTotal.WithLabelValues("client", "ok").Inc()
 	s.metrics.connectionsTotal.WithLabelValues("broker", "ok").Inc()
 
+	broker.DNS.IsRelayed.Store(true)
 	c := newConn(s, route, s.wrapConn(client.Conn), s.wrapConn(broker.Conn), s.getOrCreateBrokerState(broker.Addr))
-	c.brokerHasMoved = broker.HasMoved
+	c.dnsCheck = broker.DNS
 	c.clusterUnverified.Store(s.topology.NeedsClusterCheck(route, broker.Addr))
 	c.permit = client.Permit
 	c.info.Client = client.Address.String()
@@ -57,6 +58,7 @@ func (s *Server) acceptClient(route *topology.Route, socket net.Conn) {
 	if !s.addConn(c) {
 		s.refuseClient(client, route, net.ErrClosed)
 		c.link.Close()
+		broker.DNS.IsRelayed.Store(false)
 		return
 	}
 
@@ -112,6 +114,6 @@ func (s *Server) closeReroutedConns() {
 }
 
 func (s *Server) isRerouted(c *conn) bool {
-	hasMoved := c.brokerHasMoved != nil && c.brokerHasMoved.Load()
+	hasMoved := c.dnsCheck != nil && c.dnsCheck.HasMoved.Load()
 	return hasMoved || !s.topology.RouteLeadsTo(c.route, c.broker.addr)
 }

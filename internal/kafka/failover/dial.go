@@ -17,9 +17,11 @@ type Dialer struct {
 	TCP *net.Dialer
 	// VerifiesTLS says that the caller checks the peer's certificate, so that previous addresses need not expire.
 	VerifiesTLS bool
-	// OnMoved is called if a late lookup no longer has the previous address to which a connection was made. Another
+	// OnMoved is called if the next successful lookup lacks the previous address to which a connection was made. Another
 	// broker may have that address now, and a client would stay with it. Without OnMoved, the connection is closed.
 	OnMoved func()
+	// IsDuplicated reports whether the connection lives on in a duplicate of its descriptor. It may be nil.
+	IsDuplicated func() bool
 }
 
 // Dial is Dialer.Dial for a caller that may not verify its peer.
@@ -39,6 +41,7 @@ func (d Dialer) Dial(ctx context.Context, address string) (net.Conn, error) {
 		Dialer: d,
 		names:  hostNames,
 		host:   host,
+		query:  d.TCP.Resolver.LookupIPAddr,
 		lookup: hostNames.joinLookup(host, d.TCP.Resolver.LookupIPAddr),
 		dialIP: func(ctx context.Context, ip net.IPAddr) (net.Conn, error) {
 			return d.TCP.DialContext(ctx, "tcp", net.JoinHostPort(ip.String(), port))
@@ -52,6 +55,7 @@ type hostDial struct {
 	Dialer
 	names  *nameCache
 	host   string
+	query  lookupFunc
 	lookup *lookup
 	dialIP func(context.Context, net.IPAddr) (net.Conn, error)
 }
@@ -125,19 +129,25 @@ func (d hostDial) dialPrevious(ctx context.Context, previous lookupResult) (net.
 
 func (d hostDial) watchForMove(conn net.Conn, previous lookupResult) {
 	remote, isTCP := conn.RemoteAddr().(*net.TCPAddr)
-	mayRotate := previous.hasMoved && time.Since(previous.confirmedAt) < rotationGrace
-	if !isTCP || mayRotate {
+	if !isTCP {
 		return
 	}
 
+	unconfirmed := unconfirmedConn{
+		ip:      remote.IP,
+		isOpen:  func() bool { return isSocketOpen(conn) || (d.IsDuplicated != nil && d.IsDuplicated()) },
+		onMoved: d.OnMoved,
+	}
+	if d.OnMoved == nil {
+		unconfirmed.onMoved = func() { conn.Close() }
+	}
+
+	mayRotate := previous.hasMoved && time.Since(previous.confirmedAt) < rotationGrace
 	context.AfterFunc(d.lookup.finished, func() {
-		// "No such name" proves no move: Go also says that if only the query with the right search domain timed out.
-		switch {
-		case d.lookup.err != nil || containsIP(d.lookup.ips, remote.IP):
-		case d.OnMoved != nil:
-			d.OnMoved()
-		default:
-			conn.Close()
+		if d.lookup.err != nil {
+			d.names.recheck(d.host, d.query, unconfirmed)
+		} else if !mayRotate {
+			unconfirmed.closeIfMoved(d.lookup.ips)
 		}
 	})
 }

@@ -29,6 +29,7 @@ type fakeNetwork struct {
 	state          atomic.Pointer[networkState]
 	verifiesTLS    bool
 	lookups, moves atomic.Int32
+	areConnsClosed atomic.Bool
 }
 
 type networkState struct {
@@ -50,6 +51,7 @@ func onNetwork(t *testing.T, test func(*testing.T, *fakeNetwork)) {
 		n := &fakeNetwork{names: newNameCache()}
 		n.state.Store(&networkState{ip: oldIP})
 		defer time.Sleep(lookupTimeout) // lookups outlive their dials
+		defer n.areConnsClosed.Store(true)
 		test(t, n)
 	})
 }
@@ -58,6 +60,7 @@ func (n *fakeNetwork) connect(ctx context.Context, host string) (net.Conn, error
 	state := n.state.Load()
 	query := func(context.Context, string) ([]net.IPAddr, error) {
 		n.lookups.Add(1)
+		state := n.state.Load()
 		time.Sleep(state.delay)
 		if state.err != nil {
 			return nil, state.err
@@ -76,8 +79,14 @@ func (n *fakeNetwork) connect(ctx context.Context, host string) (net.Conn, error
 		return connTo{Conn: near, ip: ip.IP}, ctx.Err()
 	}
 
-	dialer := Dialer{TCP: &net.Dialer{Timeout: timeout}, VerifiesTLS: n.verifiesTLS, OnMoved: func() { n.moves.Add(1) }}
-	return hostDial{Dialer: dialer, names: n.names, host: host, lookup: n.names.joinLookup(host, query), dialIP: dialIP}.connect(ctx)
+	dialer := Dialer{
+		TCP:          &net.Dialer{Timeout: timeout},
+		VerifiesTLS:  n.verifiesTLS,
+		OnMoved:      func() { n.moves.Add(1) },
+		IsDuplicated: func() bool { return !n.areConnsClosed.Load() },
+	}
+	lookup := n.names.joinLookup(host, query)
+	return hostDial{Dialer: dialer, names: n.names, host: host, query: query, lookup: lookup, dialIP: dialIP}.connect(ctx)
 }
 
 // wantDial takes the IP address, or a part of the error.
@@ -123,6 +132,7 @@ func TestPreviousAddresses(t *testing.T) {
 				time.Sleep(c.age)
 				n.state.Store(&c.then)
 				n.wantDial(t, c.want, c.took)
+				n.areConnsClosed.Store(c.then.err != nil) // an open one would repeat the lookup
 
 				time.Sleep(time.Minute)
 				if lookups, moves := n.lookups.Load(), n.moves.Load(); lookups != 2 || moves != c.moves {

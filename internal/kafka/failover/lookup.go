@@ -32,6 +32,8 @@ type nameCache struct {
 	results *simplelru.LRU[string, lookupResult]
 	pending map[string]*lookup
 	waits   []period // see waitedSince
+
+	unconfirmed map[string][]unconfirmedConn // a name has an entry while repeatLookup runs for it
 }
 
 // lookupResult is what DNS has last said about a name.
@@ -56,7 +58,7 @@ type lookupFunc func(ctx context.Context, host string) ([]net.IPAddr, error)
 
 func newNameCache() *nameCache {
 	results, _ := simplelru.NewLRU[string, lookupResult](maxHostNames, nil) // fails only for a size below 1
-	return &nameCache{results: results, pending: map[string]*lookup{}}
+	return &nameCache{results: results, pending: map[string]*lookup{}, unconfirmed: map[string][]unconfirmedConn{}}
 }
 
 // joinLookup returns the pending lookup of a name, or starts one.

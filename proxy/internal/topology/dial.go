@@ -31,8 +31,15 @@ const probeResultTTL = time.Second
 type BrokerConn struct {
 	net.Conn
 	Addr string
-	// HasMoved is set, before Config.OnReroute is called, if a late DNS response no longer has the IP address.
-	HasMoved *atomic.Bool
+	DNS  *DNSCheck
+}
+
+// DNSCheck connects a connection to a previous IP address with the lookup that will confirm that address.
+type DNSCheck struct {
+	// HasMoved is set, before Config.OnReroute is called, if DNS no longer has the IP address.
+	HasMoved atomic.Bool
+	// IsRelayed is set by the caller of Dial while it uses the connection. An event loop closes the net.Conn at once.
+	IsRelayed atomic.Bool
 }
 
 // Dial connects to the broker that r leads to, on behalf of a client's principal.
@@ -106,7 +113,7 @@ func (t *Topology) dialBroker(
 	principal *policy.Principal,
 	probeFirst bool,
 ) (l BrokerConn, err error) {
-	l = BrokerConn{Addr: addr, HasMoved: new(atomic.Bool)}
+	l = BrokerConn{Addr: addr, DNS: &DNSCheck{}}
 	health := t.Monitor.Health(addr)
 	err = health.Try(ctx, func() error {
 		// The Monitor is probing a slow broker already, and the client's own timeout is running.
@@ -115,7 +122,7 @@ func (t *Topology) dialBroker(
 				return err
 			}
 		}
-		l.Conn, err = t.connectAsPrincipal(ctx, addr, principal, l.HasMoved)
+		l.Conn, err = t.connectAsPrincipal(ctx, addr, principal, l.DNS)
 		return err
 	})
 	if err != nil {
@@ -190,10 +197,10 @@ func (t *Topology) probeNow(ctx context.Context, addr string) error {
 // errHangsUp is how a dead broker looks behind a mesh or a TCP balancer.
 var errHangsUp = errors.New("accepts connections, but hangs up")
 
-// dialTCP takes the function for failover.Dialer.OnMoved, or nil.
-func (t *Topology) dialTCP(ctx context.Context, addr string, onMoved func()) (net.Conn, error) {
+// dialTCP takes a check for a client's connection, and nil for the proxy's own.
+func (t *Topology) dialTCP(ctx context.Context, addr string, check *DNSCheck) (net.Conn, error) {
 	defer t.warnOfDNSProblem(addr)
-	return failover.Dialer{
+	dialer := failover.Dialer{
 		TCP: &net.Dialer{
 			Timeout:         t.cfg.DialTimeout,
 			KeepAliveConfig: keepAlive,
@@ -201,8 +208,12 @@ func (t *Topology) dialTCP(ctx context.Context, addr string, onMoved func()) (ne
 			Resolver:        t.Resolver,
 		},
 		VerifiesTLS: t.cfg.BrokerTLS != nil,
-		OnMoved:     onMoved,
-	}.Dial(ctx, addr)
+	}
+	if check != nil {
+		dialer.OnMoved = func() { t.closeMovedConn(addr, check) }
+		dialer.IsDuplicated = check.IsRelayed.Load
+	}
+	return dialer.Dial(ctx, addr)
 }
 
 func (t *Topology) warnOfDNSProblem(addr string) {
@@ -213,15 +224,15 @@ func (t *Topology) warnOfDNSProblem(addr string) {
 	}
 }
 
-func (t *Topology) closeMovedConn(addr string, hasMoved *atomic.Bool) {
+func (t *Topology) closeMovedConn(addr string, check *DNSCheck) {
 	if t.ctx.Err() != nil {
 		return
 	}
 	if !t.cfg.SuppressLog(addr, "moved") {
 		t.cfg.Log.Warn().Str("upstream", addr).
-			Msg("DNS no longer has the broker's previous address: ackproxy closes the connections that it has just made there")
+			Msg("DNS no longer has the broker's previous address: ackproxy closes the connections that it has made there meanwhile")
 	}
-	hasMoved.Store(true)
+	check.HasMoved.Store(true)
 	t.cfg.OnReroute()
 }
 
@@ -241,10 +252,10 @@ func (t *Topology) connectAsPrincipal(
 	ctx context.Context,
 	addr string,
 	principal *policy.Principal,
-	hasMoved *atomic.Bool,
+	check *DNSCheck,
 ) (net.Conn, error) {
 	connector := failover.Connector{Dial: func(ctx context.Context, addr string) (net.Conn, error) {
-		return t.dialTCP(ctx, addr, func() { t.closeMovedConn(addr, hasMoved) })
+		return t.dialTCP(ctx, addr, check)
 	}}
 	if t.cfg.BrokerTLS == nil {
 		return t.Monitor.Health(addr).Connect(ctx, connector)
