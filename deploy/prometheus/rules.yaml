@@ -294,8 +294,8 @@ groups:
         for: 1h
         labels: {severity: ticket}
         annotations:
-          summary: 'The certificate of {{ $labels.side }}.tls on {{ with $labels.pod }}{{ $labels.namespace }}/{{ . }}{{ else }}{{ $labels.instance }}{{ end }} expires in {{ $value | printf "%.0f" }} days'
-          action: 'Replace the files of the certificate. ackproxy uses the new ones without a restart.'
+          summary: 'The {{ if match "_ca$" $labels.side }}trusted CA {{ $labels.subject }} of {{ reReplaceAll "_ca$" "" $labels.side }}{{ else }}certificate of {{ $labels.side }}{{ end }}.tls on {{ with $labels.pod }}{{ $labels.namespace }}/{{ . }}{{ else }}{{ $labels.instance }}{{ end }} expires in {{ $value | printf "%.0f" }} days'
+          action: '{{ if match "_ca$" $labels.side }}Put the current CA of the brokers into the trust store{{ else }}Replace the files of the certificate{{ end }}. ackproxy uses the new {{ if match "_ca$" $labels.side }}file{{ else }}ones{{ end }} without a restart.'
           runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#ackproxycertificateends
       - alert: ShareGroupTooSlow
         expr: |

@@ -268,6 +268,19 @@ tests:
               summary: 'The certificate of listen.tls on i expires in 5 days'
               action: 'Replace the files of the certificate. ackproxy uses the new ones without a restart.'
               runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#ackproxycertificateends
+  - name: AckproxyCertificateEnds names a CA
+    interval: 1m
+    input_series:
+      - {series: 'ackproxy_certificate_days_left{instance="i",side="upstream_ca",subject="CN=cluster-ca v0"}', values: '5x100'}
+    alert_rule_test:
+      - alertname: AckproxyCertificateEnds
+        eval_time: 80m
+        exp_alerts:
+          - exp_labels: {severity: ticket, instance: i, side: upstream_ca, subject: CN=cluster-ca v0}
+            exp_annotations:
+              summary: 'The trusted CA CN=cluster-ca v0 of upstream.tls on i expires in 5 days'
+              action: 'Put the current CA of the brokers into the trust store. ackproxy uses the new file without a restart.'
+              runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#ackproxycertificateends
   - name: AckproxyCertificateEnds is quiet
     interval: 1m
     input_series:

@@ -58,6 +58,7 @@ func newClient(o ClientOptions, extras Extras, reread RereadFunc, now func() tim
 	c.store = reloadingStore{
 		build:         buildClientSnapshot,
 		onProblem:     o.Tell,
+		caUsage:       caUsageOf(o.CA),
 		now:           now,
 		checkInterval: fileCheckInterval,
 		files: pemFiles{
@@ -114,7 +115,7 @@ func (c *Client) Config(host string) *tls.Config {
 	}
 	if c.options.CA != "" && config.ServerName != "" {
 		config.InsecureSkipVerify = true // VerifyConnection replaces the check
-		config.VerifyConnection = newServerVerifier(config.RootCAs, config.ServerName)
+		config.VerifyConnection = newServerVerifier(current.trust, c.store.caUsage, config.ServerName)
 	}
 	return config
 }

@@ -22,7 +22,10 @@ func Explain(err error) string {
 	var name x509.HostnameError
 	var unknown x509.UnknownAuthorityError
 	var invalid x509.CertificateInvalidError
+	var expiredCA *expiredCAError
 	switch {
+	case errors.As(err, &expiredCA):
+		return expiredCA.Error()
 	case errors.As(err, &record) && record.RecordHeader[0] == 0: // the first byte of a Kafka frame's size
 		return "it uses Kafka without TLS (set security.protocol=SSL or SASL_SSL there)"
 	case errors.As(err, &record):
@@ -42,6 +45,12 @@ func Explain(err error) string {
 	}
 
 	return explainTLSAlert(err)
+}
+
+// IsExpiredCA reports whether a handshake failed only because a CA in our own trust store has expired.
+func IsExpiredCA(err error) bool {
+	_, isExpired := errors.AsType[*expiredCAError](err)
+	return isExpired
 }
 
 func describeUntrustedIssuer(err error) string {

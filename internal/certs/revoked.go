@@ -12,9 +12,11 @@ import (
 
 // trustStore has the authorities for the other side's certificates, and the revoked certificates.
 type trustStore struct {
-	authorities *x509.CertPool                 // nil means the authorities of the system
-	revoked     map[string]map[string]struct{} // serial numbers by issuer
-	crlExpiry   time.Time                      // when the first list expires; zero means never
+	authorities  *x509.CertPool                 // nil means the authorities of the system
+	certificates []*x509.Certificate            // the content of authorities
+	path         string                         // of their file
+	revoked      map[string]map[string]struct{} // serial numbers by issuer
+	crlExpiry    time.Time                      // when the first list expires; zero means never
 }
 
 func (f *pemFiles) loadTrustStore() (trustStore, error) {
@@ -28,6 +30,8 @@ func (f *pemFiles) loadTrustStore() (trustStore, error) {
 		return t, err
 	}
 
+	t.path = f.ca.path
+	t.certificates = authorities
 	t.authorities = x509.NewCertPool()
 	for _, ca := range authorities {
 		t.authorities.AddCert(ca)

@@ -55,6 +55,7 @@ type reloadingStore struct {
 	// build creates the next snapshot. Parts that cannot be used keep their old value, and are reported.
 	build         func(files *pemFiles, last snapshot, now time.Time) (snapshot, []error)
 	onProblem     func(error)
+	caUsage       *caUsage // nil for a server
 	now           func() time.Time
 	checkInterval time.Duration // fileCheckInterval, except in tests
 
@@ -140,6 +141,17 @@ func (s *reloadingStore) reportNewProblems(now time.Time) {
 			s.onProblem(problem)
 		}
 	}
+
+	for _, ca := range s.caUsage.dependencies(s.current.Load().trust) {
+		problem := ca.expiryProblem(now)
+		if problem == nil {
+			continue
+		}
+		problems = append(problems, problem)
+		if s.onProblem != nil && s.caUsage.isFirstToAnnounce(problem) {
+			s.onProblem(problem)
+		}
+	}
 	s.problems = problems
 }
 
@@ -161,7 +173,7 @@ func (s *snapshot) expiryAndNameProblems(files *pemFiles, now time.Time) (proble
 		case now.After(until):
 			problem := "the certificate in use expired on " + date + ", so connections fail"
 			problems = append(problems, &Error{Key: files.cert.settingKey, Problem: problem, Hint: "renew it"})
-		case until.Sub(now) < min(until.Sub(from)/10, expiryWarningPeriod):
+		case expiresSoon(from, until, now):
 			problems = append(problems, &Error{
 				Key:     files.cert.settingKey,
 				Problem: "the certificate in use expires on " + date,
@@ -180,6 +192,10 @@ func (s *snapshot) expiryAndNameProblems(files *pemFiles, now time.Time) (proble
 		problems = append(problems, &Error{Key: files.crl.settingKey, Problem: problem, Hint: "publish a new one"})
 	}
 	return problems
+}
+
+func expiresSoon(from, until, now time.Time) bool {
+	return until.Sub(now) < min(until.Sub(from)/10, expiryWarningPeriod)
 }
 
 func missingNamesError(file pemFile, pair *tls.Certificate, names []string) error {

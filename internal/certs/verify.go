@@ -10,16 +10,25 @@ import (
 
 // newServerVerifier verifies a server as crypto/tls does. But a certificate without alternative names counts for its
 // common name, as it does for Kafka's clients. Only private authorities issue such certificates.
-func newServerVerifier(roots *x509.CertPool, host string) func(tls.ConnectionState) error {
+func newServerVerifier(trust trustStore, usage *caUsage, host string) func(tls.ConnectionState) error {
 	return func(state tls.ConnectionState) error {
-		options := x509.VerifyOptions{Roots: roots, Intermediates: x509.NewCertPool()}
+		options := x509.VerifyOptions{Roots: trust.authorities, Intermediates: x509.NewCertPool()}
 		for _, cert := range state.PeerCertificates[1:] { // crypto/tls has refused a server without a certificate
 			options.Intermediates.AddCert(cert)
 		}
 
-		chains, err := state.PeerCertificates[0].Verify(options)
+		leaf := state.PeerCertificates[0]
+		chains, err := leaf.Verify(options)
 		if err == nil {
 			err = verifyHostnameOrCommonName(chains, host)
+		} else if chains = trust.chainsToExpiredCAs(leaf, options); chains != nil {
+			root := chains[0][len(chains[0])-1]
+			err = &expiredCAError{ca: trust.describe(trust.latestRenewal(root)), cause: err}
+		}
+
+		// An expired CA counts too, or a process that starts after the expiry would judge the wrong CA.
+		if chains != nil && verifyHostnameOrCommonName(chains, host) == nil {
+			usage.record(chains)
 		}
 		if err != nil {
 			return &tls.CertificateVerificationError{UnverifiedCertificates: state.PeerCertificates, Err: err}

@@ -76,6 +76,18 @@ func (ca *CA) CRL(next time.Time, revoked ...Pair) []byte {
 	})
 }
 
+// Renewed returns another certificate for a root CA, with the same name and key.
+func (ca *CA) Renewed(from, until time.Time) *CA {
+	t := newCertTemplate(ca.Leaf.Subject.CommonName, markAsCA)
+	Valid(from, until)(t)
+	der := must(x509.CreateCertificate(rand.Reader, t, t, ca.signer.Public(), ca.signer))
+
+	renewed := *ca
+	renewed.Cert = pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})
+	renewed.Leaf = must(x509.ParseCertificate(der))
+	return &renewed
+}
+
 // Valid sets the period in which a certificate is valid.
 func Valid(from, until time.Time) Option {
 	return func(t *x509.Certificate) {

@@ -25,6 +25,9 @@ type SecurityError struct {
 
 // Error implements error.
 func (e *SecurityError) Error() string {
+	if e.Hint == "" {
+		return e.Address + " " + e.Problem
+	}
 	return fmt.Sprintf("%s %s (%s)", e.Address, e.Problem, e.Hint)
 }
 
@@ -87,6 +90,11 @@ func (d *diagnoser) diagnoseFromError(address string, err error) *SecurityError 
 	_, unverified := errors.AsType[*tls.CertificateVerificationError](err)
 	hasCertificate := d.cluster.TLS != nil && d.cluster.TLS.Cert != ""
 	switch {
+	case certs.IsExpiredCA(err):
+		return &SecurityError{
+			Address: address,
+			Problem: "cannot be verified: " + certs.Explain(err),
+		}
 	case unverified:
 		return &SecurityError{
 			Address: address,

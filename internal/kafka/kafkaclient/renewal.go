@@ -65,16 +65,21 @@ func WatchCertificate(ctx context.Context, t TLS, warn func(error)) (*certs.Clie
 	watchedCertificates.Store(t, client)
 	go func() {
 		defer watchedCertificates.CompareAndDelete(t, client)
-		for {
-			select {
-			case <-ctx.Done():
-				return
-			case <-time.After(renewalCheckInterval):
-				client.Status()
-			}
-		}
+		CheckFilesRegularly(ctx, client)
 	}()
 	return client, nil
+}
+
+// CheckFilesRegularly lets a client report renewals and expiries while nothing connects, until ctx ends.
+func CheckFilesRegularly(ctx context.Context, client *certs.Client) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(renewalCheckInterval):
+			client.Status()
+		}
+	}
 }
 
 // tlsConfigs gives each connection the current certificates.

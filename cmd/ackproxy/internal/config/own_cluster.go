@@ -49,13 +49,33 @@ func (c *Config) internalClientClusters() (all []kafkaclient.Cluster) {
 	return all
 }
 
-// OwnCertificates returns the distinct TLS settings with which ackproxy's own connections present a client
-// certificate, except the certificate of upstream.tls. more has clusters that are not in the configuration.
+// OwnCertificates returns the distinct TLS settings with which ackproxy's own connections present a client certificate,
+// or trust configured CAs. The certificate of upstream.tls is left out, because the proxy watches it.
 func (c *Config) OwnCertificates(more ...kafkaclient.Cluster) (all []kafkaclient.TLS) {
-	for _, cluster := range slices.Concat(c.internalClientClusters(), c.additionalDLQClusters(), more) {
-		hasCertificate := cluster.TLS != nil && cluster.TLS.Cert != ""
-		if hasCertificate && cluster.TLS.Cert != c.Upstream.TLS.Cert && !slices.Contains(all, *cluster.TLS) {
+	clusters := slices.Concat(c.internalClientClusters(), c.additionalDLQClusters(), c.auditPolicyClusters(), more)
+	for _, cluster := range clusters {
+		if cluster.TLS != nil && cluster.TLS.Cert == c.Upstream.TLS.Cert {
+			cluster = kafkaclient.WithoutCredentials(cluster)
+		}
+		hasFiles := cluster.TLS != nil && (cluster.TLS.Cert != "" || cluster.TLS.CA != "")
+		if hasFiles && !slices.Contains(all, *cluster.TLS) {
 			all = append(all, *cluster.TLS)
+		}
+	}
+	return all
+}
+
+// auditPolicyClusters returns the clusters of the Kafka sinks of the audit policies.
+func (c *Config) auditPolicyClusters() (all []kafkaclient.Cluster) {
+	for _, p := range c.Policies {
+		if p.Origin() != "audit" {
+			continue
+		}
+		sinks, _ := audit.ReadConfig(p.Config) // it was checked when it was loaded
+		for _, s := range sinks {
+			if s.Type == audit.Kafka {
+				all = append(all, *s.Resolve(c.Upstream.Client()).Cluster)
+			}
 		}
 	}
 	return all

@@ -144,7 +144,7 @@ Exit codes:
 	return cmd
 }
 
-// watchCertificates logs unusable renewals of the client certificates, and exports their expiry.
+// watchCertificates logs unusable renewals of the client certificates and trust stores, and exports their expiry.
 func watchCertificates(
 	ctx context.Context,
 	cmd *cobra.Command,
@@ -160,7 +160,7 @@ func watchCertificates(
 
 	certificates := new(config.Config).OwnCertificates(source, auditCluster)
 	warn := func(err error) { cli.Warn(cmd)("kafka_client.tls: " + err.Error()) }
-	return cli.ReadFailed(app.WatchOwnCertificates(ctx, certificates, r, warn))
+	return cli.ReadFailed(app.WatchCertificates(ctx, nil, certificates, r, warn))
 }
 
 // newSourceClusterClient returns a client for the cluster that has the share groups. The caller must close it.
