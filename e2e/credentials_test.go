@@ -6,6 +6,7 @@ import (
 	"crypto/x509"
 	"fmt"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -100,14 +101,16 @@ func (f *dlqFixture) scramProperties() string {
 }
 
 // On a cluster with SASL_SSL, SCRAM and ACLs, one properties file serves the proxy, a stock plugin and all commands.
-func TestOneSetOfCredentials(t *testing.T) {
+func TestOneSetOfCredentials(t *testing.T) { useOneSetOfCredentials(t, (*dlqFixture).scramProperties) }
+
+func useOneSetOfCredentials(t *testing.T, propertiesOf func(*dlqFixture) string) {
 	c := sharedCluster(t, secured)
 	f := newDLQFixture(t, c)
 	f.addUser()
 	name := group(t, c, "g", map[string]string{"share.record.lock.duration.ms": "60000"})
 	f.create(f.topic)
 	f.produce(kgo.StringRecord("order-4711"))
-	properties := f.file(f.scramProperties())
+	properties := f.file(propertiesOf(f))
 	auditTopic := f.topic + ".audit"
 	f.config = f.file("audit: {sinks: [{type: kafka, topic: " + auditTopic + ", create: {partitions: 1}}]}\n" +
 		"policies: [{name: dlq, plugin: {stock: dlq}, timeout: 30s, config: {create: {}, budget: 15s}}]")
@@ -135,7 +138,7 @@ func TestOneSetOfCredentials(t *testing.T) {
 	}
 	f.command("dlq redrive --topic "+f.dlq+flag, 0, " 1 replayed")
 	f.read(f.topic, 2)
-	if log := f.proxy.Logs(1000); strings.Contains(log, "${x}") || strings.Contains(log, "for-trust") || strings.Contains(log, "assumed") {
+	if log := f.proxy.Logs(1000); regexp.MustCompile(`\$\{x}|for-trust|s3cret|assumed`).MatchString(log) {
 		t.Errorf("want neither a secret nor an assumed limit in the log:\n%s", log)
 	}
 

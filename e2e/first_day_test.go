@@ -49,21 +49,21 @@ func newShell(t *testing.T, home string) func(commands string, want ...string) s
 // were there before keep their access.
 func TestFirstDay(t *testing.T) {
 	testenv.BeforeRelease(t, "a JVM for each ACL")
-	followFirstDay(t, existingACLs{deniesByDefault: true, protectsOrders: true})
+	followFirstDay(t, existingACLs{deniesByDefault: true, protectsOrders: true}, scramLogin)
 }
 
 func TestFirstDayOnOpenCluster(t *testing.T) {
 	testenv.BeforeRelease(t, "a cluster of its own")
-	followFirstDay(t, existingACLs{})
+	followFirstDay(t, existingACLs{}, scramLogin)
 }
 
 func TestFirstDayOnPartlyOpenCluster(t *testing.T) {
-	followFirstDay(t, existingACLs{protectsOrders: true})
+	followFirstDay(t, existingACLs{protectsOrders: true}, scramLogin)
 }
 
 type existingACLs struct{ deniesByDefault, protectsOrders bool }
 
-func followFirstDay(t *testing.T, existing existingACLs) {
+func followFirstDay(t *testing.T, existing existingACLs, login loginFunc) {
 	options := secured
 	options.Users += ",admin,shop,reader,shop-operator"
 	// The comment gives each test a cluster of its own.
@@ -75,8 +75,12 @@ func followFirstDay(t *testing.T, existing existingACLs) {
 	shell := newShell(t, home)
 	trust := f.trustStore("JKS")
 	for file, user := range map[string]string{"admin": "admin", "client": "shop", "reader": "reader", "operator": "shop-operator"} {
-		text := fmt.Sprintf("bootstrap.servers=%s\nsecurity.protocol=SASL_SSL\nsasl.mechanism=SCRAM-SHA-256\n"+
-			"sasl.jaas.config=%s required username=%q password=%q;\n", c.At(kafka.SASLS), scramModule, user, kafka.Password(user))
+		text := "bootstrap.servers=" + c.At(kafka.SASLS) + "\nsecurity.protocol=SASL_SSL\n"
+		if user == "admin" {
+			text += scramLogin(user) // Kafka's own tool reads this file
+		} else {
+			text += login(user)
+		}
 		f.must(os.WriteFile(filepath.Join(home, file+".properties"), []byte(text+trust), 0o600))
 	}
 	allow := func(user string) *kadm.ACLBuilder {

@@ -120,7 +120,7 @@ func (s *source) noteReads(f *ast.FuncDecl, read map[string]bool) {
 
 func (s *source) testContexts(t *testing.T) {
 	allowed := []string{
-		"internal/kafka/kafkaclient/oauth.go", // the library takes its HTTP client in that way
+		"internal/kafka/kafkaclient/token_endpoint.go", // the library takes its HTTP client in that way
 		// it traces a lookup through the dialers of its callers, as httptrace does
 		"internal/kafka/failover/health.go",
 	}

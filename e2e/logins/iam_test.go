@@ -4,6 +4,7 @@ package logins
 
 import (
 	"bytes"
+	"net"
 	"os"
 	"os/exec"
 	"regexp"
@@ -26,6 +27,31 @@ const (
 	proxyKey       = "AKIAPROXY00000000000"
 )
 
+// awsFile has the lines that AWS documents for MSK.
+const awsFile = `security.protocol=SASL_SSL
+sasl.mechanism=AWS_MSK_IAM
+sasl.jaas.config=software.amazon.msk.auth.iam.IAMLoginModule required;
+sasl.client.callback.handler.class=software.amazon.msk.auth.iam.IAMClientCallbackHandler
+`
+
+// awsLibrary returns the directory with the jars of aws-msk-iam-auth.
+func awsLibrary(t *testing.T) string {
+	library, err := kafka.Dependencies(t.Context(), "aws-msk-iam-auth", []byte(read(t, "testdata/pom.xml")))
+	check(t, err)
+	return library
+}
+
+// TestDownloads fetches what TestIAM cannot fetch from its own network.
+func TestDownloads(t *testing.T) { awsLibrary(t) }
+
+// requireOnlyLoopback keeps AWS's libraries from reaching AWS or a metadata service.
+func requireOnlyLoopback(t *testing.T) {
+	if addresses, _ := net.InterfaceAddrs(); len(addresses) > 0 {
+		t.Fatal("want a network namespace of its own: run make logins")
+	}
+	check(t, exec.Command("ip", "link", "set", "lo", "up").Run())
+}
+
 // bootMSK starts a broker whose listener SASLS takes IAM's tokens, and ends a session when its token expires.
 func bootMSK(t *testing.T) *kafka.Cluster {
 	t.Helper()
@@ -39,7 +65,7 @@ listener.name.sasls.oauthbearer.sasl.server.callback.handler.class=IamValidator
 listener.name.sasls.connections.max.reauth.ms=86400000`})
 	check(t, c.Allow(t.Context(),
 		kadm.NewACLs().Allow("User:"+applicationKey).AllowHosts().Topics("orders").Groups("billing").Operations(kadm.OpRead).ResourcePatternType(kadm.ACLPatternLiteral),
-		kadm.NewACLs().Allow("User:"+proxyKey).AllowHosts().Topics("*").Groups("*").Clusters().Operations(kadm.OpAll).ResourcePatternType(kadm.ACLPatternLiteral)))
+		kadm.NewACLs().Allow("User:"+proxyKey).AllowHosts().Topics("*").Groups("*").TransactionalIDs("*").Clusters().Operations(kadm.OpAll).ResourcePatternType(kadm.ACLPatternLiteral)))
 	return c
 }
 
@@ -61,19 +87,19 @@ func expiry(t *testing.T, c *kafka.Cluster) (last time.Time) {
 
 // One consumer and one proxy outlive their first tokens, which last 15 minutes.
 func TestIAM(t *testing.T) {
+	requireOnlyLoopback(t)
 	for name, value := range map[string]string{
 		"AWS_ACCESS_KEY_ID": applicationKey, "AWS_SECRET_ACCESS_KEY": "made-up", "AWS_SESSION_TOKEN": "", "AWS_REGION": "eu-west-1",
 		"AWS_EC2_METADATA_DISABLED": "true", "AWS_CONFIG_FILE": os.DevNull, "AWS_SHARED_CREDENTIALS_FILE": os.DevNull,
 	} {
 		t.Setenv(name, value)
 	}
-	library, err := kafka.Dependencies(t.Context(), "aws-msk-iam-auth", []byte(read(t, "testdata/pom.xml")))
-	check(t, err)
+	library := awsLibrary(t)
 	c := bootMSK(t)
-	cluster := regexp.MustCompile(`cluster: (.*)`).FindStringSubmatch(manual(t, "Amazon MSK with IAM", "yaml"))[1]
-	config := "upstream: {bootstrap: [" + c.At(kafka.SASLS) + "], tls: {enabled: true, ca: " + c.CAFile() + "}}\n" +
-		"audit: {extra_sink: '{type: kafka, topic: ackproxy.audit, create: {partitions: 1}, cluster: " + cluster + "}'}\n" +
-		"policies: [{name: dlq, builtin: dlq, config: {create: {}, cluster: " + cluster + "}}]\n"
+	properties := write(t, awsFile+"bootstrap.servers="+c.At(kafka.SASLS)+"\nssl.truststore.location="+c.CAFile())
+	config := "kafka_client: {properties: " + properties + "}\n" +
+		"audit: {extra_sink: '{type: kafka, topic: ackproxy.audit, create: {partitions: 1}}'}\n" +
+		"policies: [{name: dlq, plugin: {stock: dlq}, timeout: 30s, config: {create: {}}}]\n"
 	ownKey := []string{"AWS_ACCESS_KEY_ID=" + proxyKey}
 	g := proxy(t, gateway.Options{Upstream: c.At(kafka.SASLS), Brokers: 1, Env: ownKey}, config)
 	member := java(t, client.Spec{Bootstrap: g.Bootstrap(),
@@ -122,4 +148,8 @@ func TestIAM(t *testing.T) {
 	t.Log("all tokens so far expire by", end.Format(time.TimeOnly))
 	check(t, kafka.Sleep(t.Context(), time.Until(end)+time.Second))
 	round()
+
+	if out := reader("dlq", "redrive", "--topic", "dlq.orders", "--limit", "1"); !bytes.Contains(out, []byte(" 1 replayed")) {
+		t.Errorf("got the redrive's output %q, want 1 replayed", out)
+	}
 }

@@ -89,7 +89,7 @@ func (d *Defaults) toCluster() Cluster {
 		return c
 	}
 	if c.SASL == nil && file.SASL != nil {
-		c.SASL = &SASL{Mechanism: file.SASL.Mechanism, Username: file.SASL.Username, properties: file}
+		c.SASL = saslFromProperties(file, d.Bootstrap)
 	}
 	if t := file.TLS; t != nil {
 		extras := certs.Extras{CA: t.CA.Secrets, Cert: t.Cert.Secrets, Key: t.Key.Secrets, OnlyTLS13: t.OnlyTLS13}

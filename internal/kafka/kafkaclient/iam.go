@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"net/http"
 	"regexp"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/aws/aws-msk-iam-sasl-signer-go/signer"
@@ -15,12 +17,20 @@ import (
 	"github.com/aws/aws-sdk-go-v2/credentials"
 	"github.com/aws/aws-sdk-go-v2/credentials/endpointcreds"
 	"github.com/aws/aws-sdk-go-v2/credentials/stscreds"
+	"github.com/aws/aws-sdk-go-v2/service/sts"
 	"github.com/aws/smithy-go/logging"
 
+	"github.com/ackproxy/ackproxy/internal/kafka/kafkaclient/clientprops"
 	"github.com/ackproxy/ackproxy/internal/settings"
 )
 
-var regionForm = regexp.MustCompile(`^[a-z]+(-[a-z]+)+-[0-9]+$`)
+const regionPattern = `[a-z]+(?:-[a-z]+)+-[0-9]+`
+
+var (
+	regionForm = regexp.MustCompile(`^` + regionPattern + `$`)
+	mskAddress = regexp.MustCompile(
+		`\.kafka(?:-serverless)?\.(` + regionPattern + `)\.(?:amazonaws\.com(?:\.cn)?|api\.aws|on\.aws)\.?:\d+$`)
+)
 
 const (
 	// roleSession names the sessions of a role. The library would make up a new name for each renewal, and a broker
@@ -32,21 +42,42 @@ const (
 	keyLifetime = time.Minute
 )
 
-// newIAMTokenSource signs a new token for each authentication to Amazon MSK. It finds credentials where all programs
-// for AWS look for them, but does not fetch them yet.
-func newIAMTokenSource(region string) (*tokenSource, error) {
-	if !regionForm.MatchString(region) {
-		return nil, settings.PrefixErrorKey("aws_region",
-			settings.InvalidValuef("write the region of the brokers, such as eu-west-1", "%q is not a region", region))
+// UsesIAM reports whether a cluster authenticates with Amazon MSK's IAM.
+func UsesIAM(c Cluster) bool {
+	s := c.SASL
+	return s != nil && (s.AWSRegion != "" || (s.properties != nil && s.properties.SASL.IAM != nil))
+}
+
+// SharesMSKBroker reports whether two lists of host:port name the same broker of Amazon MSK, on any of its listeners.
+func SharesMSKBroker(a, b []string) bool {
+	return slices.ContainsFunc(a, func(one string) bool {
+		host, _, _ := strings.Cut(strings.ToLower(one), ":")
+		return regionOfBrokers([]string{one}) != "" && slices.ContainsFunc(b, func(other string) bool {
+			return strings.HasPrefix(strings.ToLower(other), host+":")
+		})
+	})
+}
+
+// regionOfBrokers returns the region in the first host name of Amazon MSK, or "".
+func regionOfBrokers(addresses []string) string {
+	for _, address := range addresses {
+		if match := mskAddress.FindStringSubmatch(strings.ToLower(address)); match != nil {
+			return match[1]
+		}
 	}
-	if _, err := loadAWSConfig(context.Background(), region); err != nil {
-		return nil, settings.PrefixErrorKey("aws_region",
-			settings.InvalidValuef("check the variables that begin with AWS_, and ~/.aws/config",
-				"the settings for AWS cannot be read: %v", err))
+	return ""
+}
+
+// newIAMTokenSource signs a new token for each authentication to Amazon MSK. It finds credentials where all programs
+// for AWS look for them, but does not fetch them yet. Without a region, it takes the region from AWS's settings.
+func newIAMTokenSource(region string, identity clientprops.IAM) (*tokenSource, error) {
+	region, err := checkAWSSettings(region, identity)
+	if err != nil {
+		return nil, settings.PrefixErrorKey("aws_region", err)
 	}
 
 	cache := &credentialCache[aws.Credentials]{fetch: func(ctx context.Context) (credential[aws.Credentials], error) {
-		return fetchAWSCredentials(ctx, region)
+		return fetchAWSCredentials(ctx, region, identity)
 	}}
 	sign := func(ctx context.Context) (token string, err error) {
 		keys, err := cache.getOrFetch(ctx)
@@ -55,24 +86,60 @@ func newIAMTokenSource(region string) (*tokenSource, error) {
 				credentials.StaticCredentialsProvider{Value: keys})
 		}
 		if err != nil { // not wrapped: it would pass for an error of the broker's connection
-			return "", fmt.Errorf(
-				"IAM %w (give the pod or machine a role, or set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY): %v",
-				ErrToken, err)
+			return "", fmt.Errorf("IAM %w (%s): %v", ErrToken, credentialsHint(identity), err)
 		}
 		return token, nil
 	}
 	return &tokenSource{token: sign, confirm: cache.markAccepted}, nil
 }
 
+func credentialsHint(identity clientprops.IAM) string {
+	switch {
+	case identity.Profile != "":
+		return "check the credentials of the profile in awsProfileName"
+	case identity.RoleARN != "":
+		return "the pod or machine needs AWS credentials that may assume the role in awsRoleArn"
+	}
+	return "give the pod or machine a role, or set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"
+}
+
+// checkAWSSettings reads only variables and files, and returns the region to sign for.
+func checkAWSSettings(region string, identity clientprops.IAM) (string, error) {
+	if region != "" && !regionForm.MatchString(region) {
+		return "", settings.InvalidValuef("write the region of the brokers, such as eu-west-1", "%q is not a region", region)
+	}
+
+	loaded, err := loadAWSConfig(context.Background(), region, identity.Profile)
+	const setRegion = "set AWS_REGION to the region of the brokers, such as eu-west-1"
+	switch {
+	case err != nil:
+		return "", settings.InvalidValuef("check the variables that begin with AWS_, and ~/.aws/config",
+			"the settings for AWS cannot be read: %v", err)
+	case loaded.Region == "":
+		return "", settings.InvalidValuef(setRegion, "IAM needs a region, and the brokers' host names have none")
+	case !regionForm.MatchString(loaded.Region):
+		return "", settings.InvalidValuef(setRegion, "%q in the settings for AWS is not a region", loaded.Region)
+	}
+	return loaded.Region, nil
+}
+
 // fetchAWSCredentials starts afresh each time: the library reads its files only once, and its cache waits for a request
 // that hangs.
-func fetchAWSCredentials(ctx context.Context, region string) (none credential[aws.Credentials], err error) {
-	loaded, err := loadAWSConfig(ctx, region)
+func fetchAWSCredentials(
+	ctx context.Context,
+	region string,
+	identity clientprops.IAM,
+) (none credential[aws.Credentials], err error) {
+	loaded, err := loadAWSConfig(ctx, region, identity.Profile)
 	if err != nil {
 		return none, err
 	}
 
-	keys, err := loaded.Credentials.Retrieve(ctx)
+	provider := loaded.Credentials
+	if identity.RoleARN != "" {
+		provider = newRoleProvider(loaded, identity)
+	}
+	keys, err := provider.Retrieve(ctx)
 	if err != nil {
 		return none, err
 	}
@@ -84,13 +151,26 @@ func fetchAWSCredentials(ctx context.Context, region string) (none credential[aw
 	return credential[aws.Credentials]{value: keys, renewAt: expires.Add(-renewEarly), expiresAt: expires}, nil
 }
 
-func loadAWSConfig(ctx context.Context, region string) (aws.Config, error) {
+// newRoleProvider assumes a role. If that fails, Java would go on with the default credentials, which are somebody
+// else's. This provider fails instead.
+func newRoleProvider(loaded aws.Config, identity clientprops.IAM) aws.CredentialsProvider {
+	client := sts.NewFromConfig(loaded, func(o *sts.Options) { o.Region = cmp.Or(identity.STSRegion, o.Region) })
+	return stscreds.NewAssumeRoleProvider(client, identity.RoleARN, func(o *stscreds.AssumeRoleOptions) {
+		o.RoleSessionName = identity.SessionName
+		if identity.ExternalID != "" {
+			o.ExternalID = &identity.ExternalID
+		}
+	})
+}
+
+// loadAWSConfig takes the region and the profile from AWS's settings if they are empty.
+func loadAWSConfig(ctx context.Context, region, profile string) (aws.Config, error) {
 	// The library strips the deadline from the context, so only the client can end a request.
 	client := awshttp.NewBuildableClient().WithTimeout(fetchTimeout).WithTransportOptions(func(t *http.Transport) {
 		t.DisableKeepAlives = true
 	})
 	return config.LoadDefaultConfig(ctx, config.WithRegion(region), config.WithLogger(logging.Nop{}),
-		config.WithHTTPClient(client),
+		config.WithSharedConfigProfile(profile), config.WithHTTPClient(client),
 		config.WithEndpointCredentialOptions(func(o *endpointcreds.Options) { o.HTTPClient = client }),
 		config.WithAssumeRoleCredentialOptions(func(o *stscreds.AssumeRoleOptions) {
 			o.RoleSessionName = cmp.Or(o.RoleSessionName, roleSession)

@@ -20,7 +20,11 @@ type File struct {
 
 // Overrides says which settings the YAML configuration has. The file's keys for them are not read, so they cannot be
 // errors.
-type Overrides struct{ SASL, CA, Certificate, ServerName bool }
+type Overrides struct {
+	SASL, CA, Certificate, ServerName bool
+
+	AreImpossible bool // the command reads no YAML configuration, so no hint may advise one
+}
 
 // Parse reads the content of the file at path. It opens no trust store or key store. The File is usable only without
 // errors.
@@ -89,12 +93,22 @@ func (r *reader) addWarning(key, problem, hint string) {
 	r.warnings = append(r.warnings, r.newErrorAtKey(key, problem, hint))
 }
 
+// orYAML returns a hint that any command can follow, with an alternative for the commands that read a configuration.
+func (r *reader) orYAML(hint, yamlHint string) string {
+	if r.overrides.AreImpossible {
+		return hint
+	}
+	return hint + ", or " + yamlHint
+}
+
+func (r *reader) placeOf(key string) Place { return Place{Property: key, Line: r.properties[key].line} }
+
 // propertyValue returns the value of a key. Without config.providers, Kafka takes ${...} for ordinary text.
 func (r *reader) propertyValue(key string) string {
 	value := r.properties[key].value
 	if r.properties["config.providers"].value != "" && strings.Contains(value, "${") {
 		r.addError(key, "uses a config provider, which ackproxy does not support",
-			"write the value itself, or "+passwordYAML)
+			r.orYAML("write the value itself", passwordYAML))
 	}
 	return value
 }
@@ -148,8 +162,8 @@ func (r *reader) readSecurityProtocol() (usesTLS, usesSASL bool) {
 	case "PLAINTEXT":
 		r.warnOfUnusedSASL("PLAINTEXT")
 	case "":
-		if key := r.firstKeyWithValue(keyJAAS, "sasl.username", "ssl.truststore.location", "ssl.ca.location",
-			"ssl.keystore.location"); key != "" {
+		if key := r.firstKeyWithValue(keyJAAS, "sasl.username", keyMethod, "ssl.truststore.location",
+			"ssl.ca.location", "ssl.keystore.location"); key != "" {
 			r.addWarning(key, "has no effect, because security.protocol is missing",
 				"add security.protocol=SASL_SSL, SSL or SASL_PLAINTEXT")
 		}
@@ -162,7 +176,7 @@ func (r *reader) readSecurityProtocol() (usesTLS, usesSASL bool) {
 }
 
 func (r *reader) warnOfUnusedSASL(protocol string) {
-	if key := r.firstKeyWithValue(keyJAAS, "sasl.username"); key != "" {
+	if key := r.firstKeyWithValue(keyJAAS, "sasl.username", keyMethod); key != "" {
 		r.addWarning(key, "has no effect, because security.protocol is "+protocol,
 			"to authenticate with it, write security.protocol=SASL_"+protocol)
 	}

@@ -51,7 +51,6 @@ func TestMistakes(t *testing.T) {
 	}{
 		"sasl.mechanism=GSSAPI":                                    {"kafka_client: {sasl:", Overrides{SASL: true}},
 		"sasl.mechanism=OAUTHBEARER":                               {"token_url", Overrides{SASL: true}},
-		"sasl.mechanism=AWS_MSK_IAM":                               {"aws_region", Overrides{SASL: true}},
 		"sasl.login.class=a.B":                                     {"Java class", Overrides{SASL: true}},
 		"enable.ssl.certificate.verification=false":                {"tls: {ca:", Overrides{CA: true}},
 		"ssl.keystore.type=PKCS11":                                 {"tls: {cert:", Overrides{Certificate: true}},
@@ -88,9 +87,20 @@ func TestMistakes(t *testing.T) {
 func FuzzParse(f *testing.F) {
 	f.Add([]byte(head + jaas + "\\\n password=\"p\\\\1\";"))
 	f.Add([]byte(head + "sasl.username=u\nsasl.password=p"))
+	for _, text := range []string{javaFile + javaOptions + ";", strimziOptions + ";", librdkafkaFile, iamOptions + ";"} {
+		f.Add([]byte(text))
+	}
 	f.Fuzz(func(t *testing.T, data []byte) {
 		file, mistakes, _ := Parse("f", data, Overrides{CA: true, Certificate: true})
-		if len(mistakes) == 0 && file.SASL != nil && (file.SASL.Username == "" || file.SASL.Password == "") {
+		if len(mistakes) > 0 || file.SASL == nil || file.SASL.IAM != nil {
+			return
+		}
+
+		isComplete := file.SASL.Username != "" && file.SASL.Password != ""
+		if o := file.SASL.OAuth; o != nil {
+			isComplete = o.TokenFile != "" || (o.TokenURL != "" && o.ClientID != "" && o.ClientSecret != "")
+		}
+		if !isComplete {
 			t.Errorf("accepted %+v, want a mistake for incomplete credentials", file.SASL)
 		}
 	})

@@ -5,15 +5,29 @@ import (
 	"strings"
 )
 
-// SASL has credentials for PLAIN or SCRAM.
+// SASL has the credentials of a file: a username and a password, or else OAuth, or else IAM.
 type SASL struct {
-	Mechanism          string
+	Mechanism          string // OAUTHBEARER for IAM too, because MSK's IAM listener accepts both of its mechanisms
 	Username, Password string
 	IsToken            bool // they are the id and the HMAC of a delegation token
+
+	OAuth *OAuth
+	IAM   *IAM
+}
+
+// Place is a key in the file, for errors that show only when its value is used.
+type Place struct {
+	Property string
+	Line     int
 }
 
 const (
-	keyJAAS = "sasl.jaas.config"
+	keyJAAS          = "sasl.jaas.config"
+	keyLoginHandler  = "sasl.login.callback.handler.class"
+	keyClientHandler = "sasl.client.callback.handler.class"
+	keyLoginClass    = "sasl.login.class"
+
+	oauthBearer = "OAUTHBEARER"
 
 	passwordYAML = "write kafka_client: {sasl: {mechanism: SCRAM-SHA-512, username: NAME, password_file: FILE}} in the YAML configuration"
 	oauthYAML    = "write kafka_client: {sasl: {mechanism: OAUTHBEARER, token_url: URL, client_id: ID, client_secret_file: FILE}} in the YAML configuration"
@@ -21,19 +35,47 @@ const (
 )
 
 func (r *reader) readSASL() *SASL {
-	s := &SASL{Mechanism: r.readSASLMechanism()}
-	if s.Mechanism == "" {
-		return nil
+	const mechanisms = "PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER or AWS_MSK_IAM"
+	key := r.mechanismKey()
+	switch name := strings.ToUpper(r.propertyValue(key)); {
+	case name == "PLAIN", name == "SCRAM-SHA-256", name == "SCRAM-SHA-512":
+		return r.readPassword(name)
+	case r.usesIAM():
+		return &SASL{Mechanism: oauthBearer, IAM: r.readIAM()}
+	case name == oauthBearer:
+		return &SASL{Mechanism: oauthBearer, OAuth: r.readOAuth()}
+	case name == "":
+		r.addError(keyProtocol,
+			"sasl.mechanism is missing, and ackproxy's own connections do not support the default, GSSAPI",
+			r.orYAML("add sasl.mechanism", passwordYAML))
+	case name == "GSSAPI":
+		r.addError(key, "ackproxy's own connections do not support GSSAPI (Kerberos)",
+			r.orYAML("use a listener and a file with "+mechanisms, passwordYAML))
+	default:
+		r.addError(key, "is not a supported mechanism", r.orYAML("use "+mechanisms, passwordYAML))
 	}
-	if key := r.firstKeyWithValue("sasl.client.callback.handler.class", "sasl.login.callback.handler.class",
-		"sasl.login.class"); key != "" {
-		r.addError(key, "ackproxy cannot run a Java class", passwordYAML)
+
+	return nil
+}
+
+func (r *reader) mechanismKey() string {
+	return r.firstKeyWithValue("sasl.mechanism", "sasl.mechanisms")
+}
+
+func (r *reader) readPassword(mechanism string) *SASL {
+	if key := r.firstKeyWithValue(keyClientHandler, keyLoginHandler, keyLoginClass); key != "" {
+		r.refuseClass(key, r.orYAML("remove the line, and put the username and the password into "+keyJAAS, passwordYAML))
 		return nil
 	}
 
+	s := &SASL{Mechanism: mechanism}
 	key := r.firstKeyWithValue(keyJAAS, "sasl.username", "sasl.password")
 	if key == keyJAAS {
-		r.readJAAS(s)
+		options := r.readLoginOptions(`MODULE required username="NAME" password="PASSWORD";`,
+			"PlainLoginModule", "ScramLoginModule")
+		s.Username = options["username"]
+		s.Password = options["password"]
+		s.IsToken = strings.EqualFold(options["tokenauth"], "true")
 	} else {
 		s.Username = r.propertyValue("sasl.username")
 		s.Password = r.propertyValue("sasl.password")
@@ -41,46 +83,7 @@ func (r *reader) readSASL() *SASL {
 
 	if s.Username == "" || s.Password == "" {
 		r.addError(cmp.Or(key, keyProtocol), "SASL needs a username and a password",
-			"put both into sasl.jaas.config, or into sasl.username and sasl.password, or "+passwordYAML)
+			r.orYAML("put both into sasl.jaas.config, or into sasl.username and sasl.password", passwordYAML))
 	}
 	return s
-}
-
-// readSASLMechanism returns "" after an error.
-func (r *reader) readSASLMechanism() string {
-	key := r.firstKeyWithValue("sasl.mechanism", "sasl.mechanisms")
-	name := strings.ToUpper(r.propertyValue(key))
-	switch {
-	case name == "PLAIN", name == "SCRAM-SHA-256", name == "SCRAM-SHA-512":
-		return name
-	case name == "":
-		r.addError(keyProtocol,
-			"sasl.mechanism is missing, and ackproxy's own connections do not support the default, GSSAPI",
-			"add sasl.mechanism, or "+passwordYAML)
-	case name == "GSSAPI":
-		r.addError(key, "ackproxy's own connections do not support GSSAPI (Kerberos)",
-			"use a listener with another mechanism, and "+passwordYAML)
-	case name == "AWS_MSK_IAM",
-		strings.Contains(r.propertyValue("sasl.login.callback.handler.class"), ".msk.auth.iam."):
-		r.addError(key, "ackproxy does not read IAM settings from a properties file", iamYAML)
-	case name == "OAUTHBEARER":
-		r.addError(key, "ackproxy does not read OAUTHBEARER settings from a properties file", oauthYAML)
-	default:
-		r.addError(key, "is not a supported mechanism", "use PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512, or "+passwordYAML)
-	}
-
-	return ""
-}
-
-func (r *reader) readJAAS(s *SASL) {
-	module, options, err := parseJAAS(r.propertyValue(keyJAAS))
-	switch {
-	case err != nil:
-		r.addError(keyJAAS, err.Error(), `write MODULE required username="NAME" password="PASSWORD";`)
-	case !strings.HasSuffix(module, ".PlainLoginModule") && !strings.HasSuffix(module, ".ScramLoginModule"):
-		r.addError(keyJAAS, "the login module is neither PlainLoginModule nor ScramLoginModule", passwordYAML)
-	}
-	s.Username = options["username"]
-	s.Password = options["password"]
-	s.IsToken = strings.EqualFold(options["tokenauth"], "true")
 }

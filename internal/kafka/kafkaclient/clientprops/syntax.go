@@ -16,6 +16,7 @@ var (
 		`(?m)^[ \t]*(sasl\.jaas\.config|ssl\.truststore\.|ssl\.keystore\.(type|key|certificate))`)
 
 	librdkafkaKey = regexp.MustCompile(`(?m)^[ \t]*(metadata\.broker\.list|sasl\.(mechanisms|username|password)|` +
+		`sasl\.oauthbearer\.(method|extensions|client\.(id|secret))|https\.ca\.|` +
 		`ssl\.(ca|certificate|key|crl)\.(location|pem)|enable\.ssl\.)`)
 )
 
@@ -95,7 +96,7 @@ func (r *reader) addJavaLine(line string, number int, wasUnicode bool) {
 }
 
 var connectionKey = regexp.MustCompile(
-	`^((bootstrap|security|sasl|ssl|enable\.ssl)\.[\w.]+|metadata\.broker\.list|config\.providers)$`)
+	`^((bootstrap|security|sasl|ssl|enable\.ssl|https\.ca)\.[\w.]+|metadata\.broker\.list|config\.providers)$`)
 
 // setConnectionProperty trims the value, as both Kafka and kcat do.
 func (r *reader) setConnectionProperty(key, value string, line int) {

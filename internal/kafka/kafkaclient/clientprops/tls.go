@@ -22,8 +22,7 @@ type Store struct {
 	Path    string
 	Secrets certs.Secrets
 
-	Property string // the key that names the store
-	Line     int
+	Place // the key that names the store
 }
 
 const (
@@ -50,20 +49,20 @@ func (r *reader) checkTLSVerificationSettings() {
 	if algorithm, set := r.properties[hostCheck]; set && !strings.EqualFold(algorithm.value, "https") &&
 		!r.overrides.ServerName {
 		r.addWarning(hostCheck, "has no effect: ackproxy always verifies the brokers' host names",
-			"if that fails, "+certs.ServerNameHint)
+			r.orYAML("if that fails, use addresses that are in the brokers' certificates", certs.ServerNameHint))
 	}
 
 	if slices.Contains([]string{"false", "f", "0"}, strings.ToLower(r.propertyValue(certificateCheck))) &&
 		!r.overrides.CA {
 		r.addError(certificateCheck, "ackproxy always verifies the brokers' certificates",
-			"remove the line, or "+trustYAML)
+			r.orYAML("remove the line, and name the brokers' CA in ssl.ca.location", trustYAML))
 	}
 
 	for _, key := range []string{"ssl.crl.location", "ssl.cipher.suites", "ssl.curves.list", "ssl.sigalgs.list",
 		"ssl.engine.factory.class", "ssl.engine.location", "ssl.provider", "ssl.providers", "security.providers"} {
 		if r.propertyValue(key) != "" {
 			r.addError(key, "ackproxy does not support this setting",
-				"to connect without it, remove the line, or leave the file out and "+trustYAML)
+				r.orYAML("to connect without it, remove the line", "leave the file out and "+trustYAML))
 		}
 	}
 }
@@ -75,22 +74,32 @@ func (r *reader) readOnlyTLS13Setting() bool {
 		return false
 	}
 	if !strings.Contains(versions, "TLSv1.3") {
-		r.addError(key, "ackproxy supports only TLS 1.2 and 1.3", "add TLSv1.2, or leave the file out and "+trustYAML)
+		r.addError(key, "ackproxy supports only TLS 1.2 and 1.3",
+			r.orYAML("add TLSv1.2", "leave the file out and "+trustYAML))
 	}
 	return true
 }
 
 func (r *reader) readTrustStore() Store {
 	r.checkStoreType("ssl.truststore.type", trustYAML)
-	store := r.storeFromFirstSetKey("ssl.truststore.certificates", "ssl.truststore.location", "ssl.ca.pem",
+	store := r.caFromFirstSetKey("ssl.truststore.certificates", "ssl.truststore.location", "ssl.ca.pem",
 		"ssl.ca.location")
-	if store.Property == "ssl.ca.location" {
-		if r.propertyValue(store.Property) == "probe" { // librdkafka's word for the system's CAs
-			return Store{}
-		}
+	if store.Path != "" {
+		store.Secrets.StorePassword = r.propertyValue("ssl.truststore.password")
+	}
+	return store
+}
+
+// caFromFirstSetKey is like storeFromFirstSetKey, and knows the special locations of librdkafka.
+func (r *reader) caFromFirstSetKey(keys ...string) Store {
+	store := r.storeFromFirstSetKey(keys...)
+	switch {
+	case !strings.HasSuffix(store.Property, ".ca.location"):
+	case r.propertyValue(store.Property) == "probe": // the system's CAs
+		return Store{}
+	default:
 		store.Secrets.Inline = concatFilesInDirectory(store.Path)
 	}
-	store.Secrets.StorePassword = r.propertyValue("ssl.truststore.password")
 	return store
 }
 
@@ -122,9 +131,9 @@ func (r *reader) readKeyStore() (cert, key Store) {
 	return cert, key
 }
 
-func (r *reader) checkStoreType(key, hint string) {
+func (r *reader) checkStoreType(key, yamlHint string) {
 	if !slices.Contains([]string{"", "JKS", "JCEKS", "PKCS12", "PEM"}, strings.ToUpper(r.propertyValue(key))) {
-		r.addError(key, "ackproxy reads only JKS, PKCS12 and PEM", hint)
+		r.addError(key, "ackproxy reads only JKS, PKCS12 and PEM", r.orYAML("convert the store to PKCS12", yamlHint))
 	}
 }
 
@@ -136,7 +145,7 @@ func (r *reader) storeFromFirstSetKey(keys ...string) Store {
 	}
 
 	value := r.propertyValue(key)
-	store := Store{Property: key, Line: r.properties[key].line}
+	store := Store{Place: r.placeOf(key)}
 	if info, err := os.Stat(r.path); err == nil && info.Mode().IsRegular() { // a pipe can be read only once
 		brokers, _ := r.readBootstrapServers()
 		store.Secrets.Origin = certs.Origin{Path: r.path, Bootstrap: strings.Join(brokers, ",")}

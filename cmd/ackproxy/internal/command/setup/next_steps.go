@@ -8,6 +8,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/suggest"
 	"github.com/ackproxy/ackproxy/internal/kafka/kafkaclient"
+	"github.com/ackproxy/ackproxy/internal/kafka/kafkaclient/clientprops"
 )
 
 func printNextSteps(w io.Writer, listen, properties string, cluster kafkaclient.Cluster, names scope) {
@@ -15,7 +16,9 @@ func printNextSteps(w io.Writer, listen, properties string, cluster kafkaclient.
 		fmt.Fprintf(w, "\n%s\n  %s\n", title, strings.Join(lines, "\n  "))
 	}
 
-	if kafkaclient.HasCredentials(cluster) && !usesIAM(cluster) {
+	if kafkaclient.UsesIAM(cluster) {
+		step("Give the proxy's IAM identity its policy:", `see "Amazon MSK with IAM" in docs/reference/permissions.md`)
+	} else if kafkaclient.HasCredentials(cluster) {
 		step("If the cluster has ACLs, print the proxy's ACLs for an administrator. A replay needs --role operator:",
 			aclsCommand(properties, cluster, names))
 	}
@@ -30,6 +33,10 @@ func printNextSteps(w io.Writer, listen, properties string, cluster kafkaclient.
 		consumer = append(consumer, "security.protocol=PLAINTEXT")
 	}
 	step("Change these settings of the consumer, on this machine:", consumer...)
+	if kafkaclient.UsesIAM(cluster) {
+		step("AWS_MSK_IAM signs the broker's host name, and fails through a proxy. So a Java consumer needs AWS_REGION, and:",
+			clientprops.IAMOverOAuthBearer()...)
+	}
 	fmt.Fprintln(w, "A consumer can reject records only with share.acknowledgement.mode=explicit.")
 
 	report := []string{"report", "-c", configFile}

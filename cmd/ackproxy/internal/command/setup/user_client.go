@@ -32,21 +32,29 @@ func (o *aclOptions) scriptBrokers() string {
 
 // connectAsUser returns a client with the credentials of --user-config, for the cluster that the script will change.
 func (o *aclOptions) connectAsUser(cmd *cobra.Command) (*kgo.Client, error) {
+	// The file may have errors that do not matter then, such as a missing region.
+	properties, _ := files.Read(o.userProperties)
+	if clientprops.UsesIAM(properties) {
+		return nil, iamUserError()
+	}
+
 	userBrokers := cmp.Or(o.brokers, brokersInFile(o.userProperties), o.scriptBrokers())
 	user, err := loadCluster(cmd, "--user-config", o.userProperties, userBrokers)
 	switch {
 	case err != nil:
 		return nil, err
+	case kafkaclient.UsesIAM(user): // only loadCluster reads a pipe
+		return nil, iamUserError()
 	case userBrokers == "":
 		return nil, cli.UsageErrorf("--user-config: the brokers are not known (add --bootstrap-server)")
-	case usesIAM(user):
-		return nil, cli.UsageErrorf("--user-config: ACLs do not apply to IAM users " +
-			"(use the IAM policy in docs/reference/permissions.md)")
 	}
 	o.warnAboutOtherUser(cmd, user)
 
 	// An administrator often has a listener of their own. But another cluster's denials would prove nothing.
-	if o.brokers == "" && !kafkaclient.SharesAddress(user.Bootstrap, strings.Split(o.scriptBrokers(), ",")) {
+	adminBrokers := strings.Split(o.scriptBrokers(), ",")
+	isSameCluster := o.brokers != "" || kafkaclient.SharesAddress(user.Bootstrap, adminBrokers) ||
+		kafkaclient.SharesMSKBroker(user.Bootstrap, adminBrokers)
+	if !isSameCluster {
 		if err := o.requireSameCluster(cmd, user); err != nil {
 			return nil, err
 		}
@@ -59,8 +67,9 @@ func (o *aclOptions) connectAsUser(cmd *cobra.Command) (*kgo.Client, error) {
 	return client, nil
 }
 
-func usesIAM(cluster kafkaclient.Cluster) bool {
-	return cluster.SASL != nil && cluster.SASL.AWSRegion != ""
+func iamUserError() error {
+	return cli.UsageErrorf("--user-config: this user authenticates with IAM, so IAM policies decide what it may do, " +
+		"and ACLs do not apply (use the IAM policy in docs/reference/permissions.md)")
 }
 
 func (o *aclOptions) warnAboutOtherUser(cmd *cobra.Command, user kafkaclient.Cluster) {
@@ -81,15 +90,20 @@ func (o *aclOptions) warnAboutOtherUser(cmd *cobra.Command, user kafkaclient.Clu
 }
 
 func (o *aclOptions) requireSameCluster(cmd *cobra.Command, user kafkaclient.Cluster) error {
+	const cannotCheck = "cannot check that --user-config and --command-config lead to one cluster: %w\n" +
+		"If they do, leave out --command-config, and put the administrator's brokers and file into the printed commands."
 	admin, err := loadCluster(cmd, "--command-config", o.adminProperties, o.scriptBrokers())
 	if err != nil {
-		return err
+		return cli.UsageErrorf(cannotCheck, err)
 	}
 
 	userID, userErr := fetchClusterID(cmd.Context(), user)
 	adminID, adminErr := fetchClusterID(cmd.Context(), admin)
-	if err := cmp.Or(userErr, adminErr); err != nil {
-		return cli.Failed(fmt.Errorf("cannot check that --user-config and --command-config lead to one cluster: %w", err))
+	if userErr != nil {
+		return cli.Failed(fmt.Errorf("cannot connect with --user-config: %w", userErr))
+	}
+	if adminErr != nil {
+		return cli.Failed(fmt.Errorf(cannotCheck, adminErr))
 	}
 	if userID != adminID {
 		return cli.UsageErrorf("--user-config leads to the cluster %q, but --command-config to %q "+
