@@ -4,8 +4,9 @@ RUNS ?= 100
 ##@ Long runs: traffic and rules
 .PHONY: logins plugin-kill withhold rules advice restart topic-names slow-brokers slow-dns soak
 
-logins: ## log in with Kerberos, and with Amazon MSK's IAM until the first tokens have expired (17 minutes)
-	go test -tags logins -count 1 -timeout 40m -v ./e2e/logins
+logins: install-clients ## log in with Kerberos, and with Amazon MSK's IAM until the first tokens have expired; needs root (17 minutes)
+	go test -tags logins -count 1 -timeout 40m -v -skip TestIAM ./e2e/logins
+	unshare --net go test -tags logins -count 1 -timeout 40m -v -run TestIAM ./e2e/logins
 
 plugin-kill: ## kill a plugin RUNS times (100) under load, and count lost acknowledgements
 	go run ./e2e/pluginkill -runs $(RUNS)
@@ -141,6 +142,7 @@ k8s-pods: ## test real pods with kubelet, containerd and runc; needs root
 	unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestOnCall ./e2e/k8s/node
 	unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestPluginInPods ./e2e/k8s/node
 	unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestTeamsInPods ./e2e/k8s/node
+	unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestStrimziInPods ./e2e/k8s/node
 
 k8s-plugin: export CLUSTER_PREBUILT = 1
 k8s-plugin: ## handle an incident in real pods with "kubectl ackproxy" and the ACLs of the roles; needs root
@@ -150,6 +152,7 @@ k8s-plugin: ## handle an incident in real pods with "kubectl ackproxy" and the A
 	.ci/tool -n helm
 	unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestPluginInPods ./e2e/k8s/node
 	unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestTeamsInPods ./e2e/k8s/node
+	unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestStrimziInPods ./e2e/k8s/node
 
 k8s-playground: ## run the cluster of k8s-pods until Ctrl-C, to try the manual by hand; needs root. Options: KUBERNETES_VERSION=1.34.3 BROKERS=3 SASL=1 CLUSTER_PREBUILT=1
 	e2e/k8s/cluster/build.sh

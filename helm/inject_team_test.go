@@ -41,3 +41,39 @@ func TestChartPodsTakeSchedulingAndMetadata(t *testing.T) {
 		}
 	}
 }
+
+func TestChartPodsTakeTheirOwnCAAndUser(t *testing.T) {
+	testenv.Needs(t, "Helm")
+	const values = `--set-json=audit={"topic":"audit"},` +
+		`live={"enabled":true,"ca":"configmap/trust/bundle.pem","cluster":{"bootstrap":["kafka:9093"]}},` +
+		`operator={"enabled":true,"ca":"secret/cluster-ca","secret":"only-operator",` +
+		`"cluster":{"sasl":{"mechanism":"SCRAM-SHA-512","username":"operator"}}}`
+	for template, wants := range map[string][]string{
+		"live": {`"tls":{"ca":"/secrets/kafka/bundle.pem"}`, `"configMap":{"items":[{"key":"bundle.pem"`, "mountPath: /secrets/kafka,"},
+		"operator": {`"password_file":"/secrets/operator/password"`, `"tls":{"ca":"/secrets/kafka/ca.crt"}`,
+			`"secretName":"cluster-ca"`, `secretName: "only-operator"`, "mountPath: /secrets/operator,"},
+	} {
+		out, diag, err := injected(t, values, "--show-only=templates/"+template+".yaml")
+		for _, want := range wants {
+			if err != nil || !strings.Contains(strings.ReplaceAll(out, `\"`, `"`), want) {
+				t.Errorf("%s: got %v, want %s in\n%s%s", template, err, want, out, diag)
+			}
+		}
+	}
+
+	for more, want := range map[string]string{
+		"--set=audit.secret=only-operator,audit.cluster.tls.ca=/secrets/audit/ca": "for the operator alone",
+		"--set=operator.cluster.sasl.password_file=/elsewhere":                    "operator.secret is not used",
+		"--set=operator.secret=,operator.cluster.tls.ca=/secrets/operator/ca":     "set operator.secret",
+		"--set=operator.ca=cluster-ca":                                            "ca",
+	} {
+		if _, diag, err := injected(t, values, more); err == nil || !strings.Contains(diag, want) {
+			t.Errorf("%s: got %v and %q, want a refusal with %q", more, err, diag, want)
+		}
+	}
+
+	out, diag, err := injected(t, values, "--show-only=templates/operator.yaml")
+	if _, pod, _ := strings.Cut(out, "\ntemplate:"); err != nil || strings.Contains(pod, "app.kubernetes.io/instance") {
+		t.Errorf("got %v, want an operator's pod without the instance label:\n%s%s", err, out, diag)
+	}
+}

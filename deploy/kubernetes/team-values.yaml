@@ -8,4 +8,6 @@ operator:
   enabled: true
   kafkaClient: {secret: ackproxy-operator} # in the team's namespace, with the team's own Kafka user
   cluster: null # the team must not inherit the shared operator's credentials
+  secret: ""
+  ca: ""
   serviceAccountName: ""

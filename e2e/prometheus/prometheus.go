@@ -14,6 +14,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -44,15 +45,24 @@ type Server struct {
 }
 
 // Start starts it with its files in dir. scrapes is the YAML of scrape_configs, in one line. The intervals are those of the
-// Prometheus Operator.
-func Start(ctx context.Context, dir, scrapes string) (*Server, error) {
+// Prometheus Operator. ruleEdits are pairs of an old and a new text in the rules, for an alert that waits longer than a test.
+func Start(ctx context.Context, dir, scrapes string, ruleEdits ...string) (*Server, error) {
 	root, err := kafka.ModuleRoot()
 	if err := errors.Join(err, kafka.Need("prometheus", "prometheus")); err != nil {
 		return nil, err
 	}
+	rules, err := os.ReadFile(filepath.Join(root, "deploy/prometheus/rules.yaml"))
+	if err != nil {
+		return nil, err
+	}
+	rulesFile := filepath.Join(dir, "prometheus-rules.yaml")
+	if err := os.WriteFile(rulesFile, []byte(strings.NewReplacer(ruleEdits...).Replace(string(rules))), 0o644); err != nil {
+		return nil, err
+	}
+
 	config := filepath.Join(dir, "prometheus.yaml")
 	text := fmt.Sprintf("global: {scrape_interval: 30s, evaluation_interval: 30s}\nrule_files: [%q]\nscrape_configs: %s\n",
-		filepath.Join(root, "deploy/prometheus/rules.yaml"), scrapes)
+		rulesFile, scrapes)
 	out, err := os.Create(filepath.Join(dir, "prometheus.log"))
 	if err := errors.Join(err, os.WriteFile(config, []byte(text), 0o644)); err != nil {
 		return nil, err

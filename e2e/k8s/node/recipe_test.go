@@ -3,6 +3,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -53,7 +54,8 @@ spec:
 // setup is what a user has before the recipe.
 type setup struct {
 	brokers int
-	sasl    bool // billing is then a chart, which is not installed yet
+	sasl    bool        // billing is then a chart, which is not installed yet
+	ca      *certgen.CA // signs the brokers' certificate; nil means a new one
 }
 
 // beforeRecipe starts a real broker with TLS at kafka.example.com:9093 and without at port 9092 of the node, and billing. It returns a directory like a
@@ -67,7 +69,7 @@ func beforeRecipe(t *testing.T) (c *kafka.Cluster, dir string) {
 func (s setup) start(t *testing.T) (c *kafka.Cluster, dir string) {
 	t.Helper()
 	dir = t.TempDir()
-	ca := certgen.NewCA("test")
+	ca := cmp.Or(s.ca, certgen.NewCA("test"))
 	pair := ca.Server([]string{"kafka.example.com"})
 	check(t, os.WriteFile(dir+"/ca.crt", ca.Cert, 0o600))
 	check(t, os.WriteFile(dir+"/broker.pem", append(pair.Key, pair.Cert...), 0o600))

@@ -8,7 +8,22 @@
 {{- if and $secret (has $secret $others) }}
 {{- fail "operator.kafkaClient.secret is also given to the sidecars or the web UI: create a Secret for the operator alone" }}
 {{- end }}
-{{- $own := $operator.cluster | default dict }}
+{{- if and $operator.secret (has $operator.secret $others) }}
+{{- fail "operator.secret is also given to the sidecars or the web UI: create a Secret for the operator alone" }}
+{{- end }}
+{{- $ca := include "inject.ca" (dict "ca" $operator.ca "optional" true) | fromJson }}
+{{- $own := merge (deepCopy ($operator.cluster | default dict)) (and $ca (dict "tls" (dict "ca" $ca.path))) }}
+{{- /* Released values may have a username without a Secret, so only operator.secret turns on its checks. */}}
+{{- if $operator.secret }}
+{{- $own = (include "inject.withSecret" (dict "settings" (dict "cluster" $own) "secret" $operator.secret "dir" "/secrets/operator/" "at" "operator" "cluster" "operator.cluster") | fromJson).cluster }}
+{{- end }}
+{{- /* The volumes are optional, because a pod that waits for a volume does not say so in its status. The command names what is missing. */}}
+{{- $mounts := dict }}
+{{- with $ca }}{{ $_ := set $mounts .path (printf "%s %s/%s" .kind $.Release.Namespace .name) }}{{ end }}
+{{- range regexFindAll `/secrets/operator/[^"]+` (toJson $own) -1 }}
+{{- if not $operator.secret }}{{ fail "operator.cluster needs a password or other files: set operator.secret" }}{{ end }}
+{{- $_ := set $mounts . (printf "Secret %s/%s" $.Release.Namespace $operator.secret) }}
+{{- end }}
 {{- $auditCluster := merge (deepCopy $own) (pick ($live.cluster | default dict) "bootstrap") (pick ($audit.cluster | default dict) "bootstrap") }}
 {{- if not (or $secret $auditCluster.bootstrap) }}
 {{- fail "operator.enabled needs the brokers: set operator.kafkaClient.secret or operator.cluster.bootstrap" }}
@@ -24,7 +39,7 @@
 {{- end }}
 {{- $_ := set $dlq "clusters" $clusters }}
 {{- end }}
-{{- if or $dlq ($dlqValues.cluster).bootstrap }}
+{{- if or $dlq ($dlqValues.cluster).bootstrap $mounts }}
 {{- $_ := set $dlq "cluster" (merge (pick ($dlqValues.cluster | default dict) "bootstrap") (deepCopy $own)) }}
 {{- end }}
 {{- $sidecar := (include "inject.sidecar" . | fromYaml).container }}
@@ -38,7 +53,10 @@ metadata:
     {{- include "inject.labels" . | nindent 4 }}
 template:
   metadata:
-    {{- include "inject.podMetadata" (dict "root" . "name" "ackproxy-operator") | nindent 4 }}
+    {{- /* Argo CD takes a pod with the release's instance label for a part of the release, and may prune it during a replay. */}}
+    {{- $metadata := include "inject.podMetadata" (dict "root" . "name" "ackproxy-operator") | fromYaml }}
+    {{- $_ := unset $metadata.labels "app.kubernetes.io/instance" }}
+    {{- toYaml $metadata | nindent 4 }}
   spec:
     restartPolicy: Never
     activeDeadlineSeconds: {{ $operator.deadlineSeconds | default 3600 | int64 }}
@@ -60,6 +78,11 @@ template:
           - name: ACKPROXY_EXTRA_POLICY
             value: {{ dict "name" "dlq" "builtin" "dlq" "config" . | toJson | quote }}
           {{- end }}
+          {{- with $mounts }}
+          - name: KUBECTL_ACKPROXY_MOUNTS
+            value: {{ toJson . | quote }}
+          {{- end }}
+          {{- with $ca }}{{ include "inject.caVariables" . | nindent 10 }}{{ end }}
     {{- if not $secret }}
           - name: ACKPROXY_UPSTREAM_BOOTSTRAP
             value: {{ $own.bootstrap | default ($live.source).bootstrap | default $auditCluster.bootstrap | join "," | quote }}
@@ -68,10 +91,29 @@ template:
             value: /secrets/kafka-client/client.properties
           - name: KUBECTL_ACKPROXY_SECRET
             value: {{ printf "%s/%s" .Release.Namespace $secret | quote }}
+    {{- end }}
+    {{- if or $secret $mounts }}
         volumeMounts:
+          {{- if $secret }}
           - {name: kafka-client, mountPath: /secrets/kafka-client, readOnly: true}
+          {{- end }}
+          {{- if $operator.secret }}
+          - {name: operator, mountPath: /secrets/operator, readOnly: true}
+          {{- end }}
+          {{- if $ca }}
+          - {name: kafka-ca, mountPath: /secrets/kafka, readOnly: true}
+          {{- end }}
     volumes:
+      {{- with $secret }}
       - name: kafka-client
-        secret: {secretName: {{ quote $secret }}, optional: true}
+        secret: {secretName: {{ quote . }}, optional: true}
+      {{- end }}
+      {{- with $operator.secret }}
+      - name: operator
+        secret: {secretName: {{ quote . }}, optional: true}
+      {{- end }}
+      {{- with $ca }}
+      - {{ toJson .volume }}
+      {{- end }}
     {{- end }}
 {{- end }}

@@ -98,12 +98,8 @@ func (s *session) decodeAndStart(encoded string) error {
 		return fmt.Errorf("%s: %w", sessionFlag, err)
 	}
 
-	// The operator's Secret is optional, because a pod that waits for a volume does not say so in its status.
-	if secret := os.Getenv("KUBECTL_ACKPROXY_SECRET"); secret != "" {
-		if _, err := os.Stat(os.Getenv("ACKPROXY_KAFKA_CLIENT_PROPERTIES")); err != nil {
-			return fmt.Errorf("the Secret %s is missing, or has no key client.properties "+
-				"(create it, with the credentials of a user that has the operator role)", secret)
-		}
+	if err := checkOperatorMounts(); err != nil {
+		return err
 	}
 
 	podShutdown.start(shutdownSocket, interrupt)
