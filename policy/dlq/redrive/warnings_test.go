@@ -33,12 +33,13 @@ func TestRedriveWarnsIfGroupsMayBeHidden(t *testing.T) {
 	for name, c := range map[string]struct {
 		onCluster   int32
 		unusedGroup group
-		wantWarning bool
+		wantCause   string
 	}{
-		"Describe on the cluster":     {describe, group{AuthorizedOperations: math.MaxInt32}, false},
-		"Describe on all groups":      {0, group{AuthorizedOperations: describe}, false},
-		"Describe on some groups":     {0, group{ErrorCode: kerr.GroupAuthorizationFailed.Code}, true},
-		"groups without ACL are open": {0, group{AuthorizedOperations: math.MaxInt32}, true},
+		"Describe on the cluster":     {describe, group{AuthorizedOperations: math.MaxInt32}, ""},
+		"Describe on all groups":      {0, group{AuthorizedOperations: describe}, ""},
+		"Describe on some groups":     {0, group{ErrorCode: kerr.GroupAuthorizationFailed.Code}, "Describe on groups"},
+		"groups without ACL are open": {0, group{AuthorizedOperations: math.MaxInt32}, "a group that has no ACL"},
+		"a broker fails":              {0, group{ErrorCode: kerr.UnknownServerError.Code}, "UNKNOWN_SERVER_ERROR"},
 	} {
 		cluster, opts, client := broker(t, "orders", "dlq.orders")
 		put(t, client, dead(0, nil))
@@ -56,8 +57,9 @@ func TestRedriveWarnsIfGroupsMayBeHidden(t *testing.T) {
 		var warnings string
 		warn := func(text string) { warnings += text }
 		_, err := Run(t.Context(), Options{Client: opts, Topic: "dlq.orders", DryRun: true, Warn: warn})
-		if err != nil || strings.Contains(warnings, "cannot be seen") != c.wantWarning {
-			t.Errorf("%s: got %v and the warnings %q, want a warning: %v", name, err, warnings, c.wantWarning)
+		hasWarning := strings.Contains(warnings, "cannot be seen")
+		if err != nil || hasWarning != (c.wantCause != "") || !strings.Contains(warnings, c.wantCause) {
+			t.Errorf("%s: got %v and the warnings %q, want the cause %q", name, err, warnings, c.wantCause)
 		}
 	}
 }
