@@ -17,10 +17,12 @@ type backlog struct {
 	memberTitles map[string]string // display names of the members in the log, by member id
 
 	lag, held     int64
-	oldestAge     time.Duration // age of the oldest unsettled record, whether it is held or not
-	holdP90       time.Duration // 90th percentile of the hold times
-	olderThan     []int64       // indexed like sharelag.Ages; without records that the log shows as held
-	arrivedWithin []int64       // indexed like sharelag.Ages
+	markers       int64                       // the part of the lag that is no record
+	loneOffsets   map[ledger.LoneOffset]int64 // counts the partitions
+	oldestAge     time.Duration               // age of the oldest unsettled record, whether it is held or not
+	holdP90       time.Duration               // 90th percentile of the hold times
+	olderThan     []int64                     // indexed like sharelag.Ages; without records that the log shows as held
+	arrivedWithin []int64                     // indexed like sharelag.Ages
 	// the partition with most records behind an open transaction, if those are not new
 	txnBlocked          *ledger.Account
 	hottest             *ledger.Account // the partition with the largest lag
@@ -41,6 +43,7 @@ type backlog struct {
 
 // sumPartitionLags adds up the partitions, or says why that is not possible.
 func sumPartitionLags(v *ledger.View, b *backlog) (problem string) {
+	b.loneOffsets = map[ledger.LoneOffset]int64{}
 	b.olderThan = make([]int64, len(sharelag.Ages))
 	b.arrivedWithin = make([]int64, len(sharelag.Ages))
 	for _, account := range v.Accounts[b.topic] {
@@ -65,6 +68,8 @@ func sumPartitionLags(v *ledger.View, b *backlog) (problem string) {
 
 		b.partitionsWithLag++
 		b.lag += *p.Lag
+		b.markers += account.MarkersInLag()
+		b.loneOffsets[account.LoneOffset()]++
 		if b.hottest == nil || *p.Lag > *b.hottest.Broker.Lag {
 			b.hottest = account
 		}
@@ -91,6 +96,11 @@ func sumPartitionLags(v *ledger.View, b *backlog) (problem string) {
 		return "The members have no partition of the topic yet. Does it exist? Look again in a minute."
 	}
 	return "The brokers know the lag only after the group's first acknowledgement."
+}
+
+// waitingRecords returns the lag without the transaction markers.
+func (b *backlog) waitingRecords() int64 {
+	return b.lag - b.markers
 }
 
 // countBehindOpenTxn counts the offsets that the group's members cannot get because a producer's transaction is open.
@@ -171,7 +181,7 @@ func (b *backlog) arrivalRateAt(ageIndex int) (recordsPerSecond float64) {
 // lagTrend compares the latest rates. A batch that takes longer than they were measured for says nothing.
 func (b *backlog) lagTrend() Trend {
 	switch {
-	case b.lag == 0, b.measuredFor == 0, b.measuredFor < b.holdP90:
+	case b.waitingRecords() == 0, b.measuredFor == 0, b.measuredFor < b.holdP90:
 		return NotKnown
 	case b.finishRate > rateMargin*b.arrivalRate && !b.stalled:
 		return Falls

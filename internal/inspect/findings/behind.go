@@ -156,6 +156,12 @@ func (b *backlog) checkYoungBacklog() explainedCheck {
 	case b.txnBlocked != nil:
 		return checkInconclusive(
 			"Records wait for a producer's transaction, which is still open. Look again in a minute.")
+	case b.waitingRecords() == 0 && b.loneOffsets[ledger.LoneMarkerOrEarlier] > 0:
+		return checkInconclusive(
+			"That is probably a transaction marker. Only the log of the last deliveries can rule out a record.")
+	case b.waitingRecords() == 0 && b.lag > 0:
+		return checkPassed("That is only %s, and no record waits.",
+			english.OneOrMany(b.lag, "a transaction marker", "transaction markers"))
 	case b.hasNoMembers() && b.lag > 0:
 		return newRecordsWithoutMember
 	case !holdsOldRecords:
@@ -231,9 +237,16 @@ func (b *backlog) newUnfetchedTopicFinding(v *ledger.View) Finding {
 		cause = CauseProxySilent
 	}
 
-	f := b.newBehindFinding(cause, text, displayName(b.topic.Title()), english.GroupedCount(b.lag, "record"),
-		english.OneOrMany(b.lag, "waits", "wait"))
+	waiting := b.waitingRecords()
+	f := b.newBehindFinding(cause, text, displayName(b.topic.Title()), english.GroupedCount(waiting, "record"),
+		english.OneOrMany(waiting, "waits", "wait"))
+	f = f.withCause(cause, waiting)
 	f.span.From = b.lastDeliveryTime(v)
+
+	if b.loneOffsets[ledger.LoneUnread] == waiting {
+		f.Text += english.OneOrMany(waiting, " It may be a transaction marker.", " They may be transaction markers.")
+		f.Advice = "Only reading the topic can tell a marker from a record. That takes Read on the topic."
+	}
 	return f
 }
 

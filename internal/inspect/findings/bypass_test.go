@@ -101,6 +101,60 @@ func TestOnlyABypassingMemberEndsTheExcuseForHoles(t *testing.T) {
 	}
 }
 
+// The log is a file with a hole of ten aborted records. The brokers list only a member that is not in it.
+func TestTodaysMembersSayNothingAboutAnEarlierLog(t *testing.T) {
+	t.Parallel()
+	leaves := func(m Consumer) { m.Close(101, Accepted) }
+	stops := func(m Consumer) {
+		m.Close(101, Accepted)
+		m.Control(102, `"kind":"stop"`)
+	}
+	for name, c := range map[string]struct {
+		ends           func(Consumer)
+		now, beyond    int64
+		wantUnseen     int64
+		wantSecondLook bool
+	}{
+		"a replaced pod":             {ends: stops, now: 110},
+		"replaced an hour ago":       {ends: stops, now: 3700, beyond: 500},
+		"killed two minutes ago":     {ends: func(Consumer) {}, now: 220, beyond: 500},
+		"its member has left":        {ends: leaves, now: 150},
+		"the sidecar was removed":    {ends: stops, now: 150, beyond: 500, wantUnseen: 500},
+		"removed a few seconds ago":  {ends: stops, now: 103, beyond: 500, wantUnseen: 500},
+		"the sidecar is passed over": {ends: leaves, now: 150, beyond: 500, wantUnseen: 500, wantSecondLook: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			l := &Log{Version: "0.12.0"}
+			m := l.Member("pod-a")
+			m.Deliver(0, 0, 9, 1, 9).Ack(0.5, "accept")
+			for i := int64(1); i < 100; i++ {
+				if i != 50 {
+					m.Deliver(float64(i), 10*i, 10*i+9, 1).Ack(float64(i)+0.5, "accept")
+				}
+			}
+			c.ends(m)
+
+			a := New(ledger.Options{})
+			addAll(a, []byte(l.String()))
+			factsAt := func(at int64) ledger.ExternalFacts {
+				config := sharelag.Config{sharelag.IsolationLevel: "read_committed"}
+				end := 1000 + c.beyond
+				return standing{at: at, start: end, end: end, config: config}.brokers(l.Member("pod-b"))
+			}
+
+			facts := factsAt(c.now)
+			if got := a.MayHaveBypass(facts); got != c.wantSecondLook {
+				t.Errorf("MayHaveBypass: got %v, want %v", got, c.wantSecondLook)
+			} else if got {
+				facts = factsAt(c.now + 35)
+			}
+			if got := a.Snapshot(facts).Topics[0].Balance; got.Unseen != c.wantUnseen {
+				t.Errorf("got the balance %+v, want %d unseen offsets", got, c.wantUnseen)
+			}
+		})
+	}
+}
+
 func TestCompactionExcusesHolesOfThePast(t *testing.T) {
 	t.Parallel()
 	q := newSteadyQueue()

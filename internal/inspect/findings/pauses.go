@@ -10,7 +10,7 @@ import (
 )
 
 // findDeliveryStalls returns a finding for the pauses in which no fetch got a response, and a remark on the longest of
-// the others.
+// the others in which records may have waited.
 func findDeliveryStalls(v *ledger.View, t *ledger.Topic) (r ruleResult) {
 	pauses := v.PausesOf(t)
 	slices.SortStableFunc(pauses, func(a, b ledger.Pause) int { return cmp.Compare(b.Length(), a.Length()) })
@@ -47,7 +47,7 @@ func findDeliveryStalls(v *ledger.View, t *ledger.Topic) (r ruleResult) {
 			continue
 		}
 
-		if r.remarks == nil {
+		if r.remarks == nil && !p.NothingWaited {
 			r.remarks = []string{text}
 		}
 	}

@@ -96,6 +96,58 @@ func TestPauses(t *testing.T) {
 	}
 }
 
+func TestPauseGetsOneNoteOnlyIfRecordsWaited(t *testing.T) {
+	t.Parallel()
+	idles := func(q *steadyQueue) { q.Requests(q.at+1, q.at+59, 100, EmptyFetches) }
+	leaves := func(q *steadyQueue) { q.Close(q.at+1, Accepted) }
+	resumes := func(meanwhile func(*steadyQueue), records int64) func(*steadyQueue) {
+		return func(q *steadyQueue) {
+			meanwhile(q)
+			q.resume(60, records)
+		}
+	}
+
+	for name, c := range map[string]struct {
+		then    func(*steadyQueue)
+		brokers *standing
+		arrived []int64
+		want    int
+	}{
+		"drained":             {then: idles, brokers: &standing{at: 160, start: 100, end: 100}},
+		"drained, no brokers": {then: idles},
+		"scaled to zero":      {then: leaves, brokers: &standing{at: 160, start: 100, end: 100}},
+		"scaled to zero, no brokers": {then: func(q *steadyQueue) {
+			leaves(q)
+			q.Control(160, `"kind":"digest"`)
+		}},
+		"records wait":           {then: idles, brokers: &standing{at: 160, start: 100, lag: 9, end: 109}, want: 1},
+		"the producer resumes":   {then: resumes(idles, 1)},
+		"a backlog, no brokers":  {then: resumes(idles, 60), want: 1},
+		"no fetches, no brokers": {then: resumes(leaves, 1), want: 1},
+		"a burst": {then: resumes(leaves, 60), brokers: &standing{at: 160, start: 160, end: 160},
+			arrived: []int64{60, 60, 60, 115, 160}},
+		"a backlog": {then: resumes(leaves, 60), brokers: &standing{at: 160, start: 160, end: 160},
+			arrived: []int64{5, 25, 55, 115, 160}, want: 1},
+	} {
+		q := newSteadyQueue()
+		c.then(q)
+		var facts ledger.ExternalFacts
+		if c.brokers != nil {
+			facts = c.brokers.brokers(q.Consumer)
+		}
+		if c.arrived != nil {
+			facts.Brokers.Groups["billing"].Partitions[0].Log.Arrived = c.arrived
+		}
+
+		r := reportOn(q.String(), ledger.Options{}, facts)
+		text := fmt.Sprint(r.Notes)
+		if got := strings.Count(text, "had no delivery"); got != c.want || len(r.Topics[0].Pauses) != 1 {
+			t.Errorf("%s: got %d pauses and %s, want 1 pause and %d remarks",
+				name, len(r.Topics[0].Pauses), text, c.want)
+		}
+	}
+}
+
 func TestOlderLogNamesAPauseWithoutItsCause(t *testing.T) {
 	t.Parallel()
 	q := newSteadyQueue()
@@ -264,7 +316,7 @@ func TestOutageDoesNotExplainAnEarlierMove(t *testing.T) {
 func TestPauseLastsBeyondTheLastLineOfATopic(t *testing.T) {
 	t.Parallel()
 	q := newSteadyQueue()
-	outside := standing{at: 130, start: 100, end: 100}.brokers(q.Consumer)
+	outside := standing{at: 130, start: 100, lag: 20, end: 120}.brokers(q.Consumer)
 	if r := reportOn(q.String(), ledger.Options{Sink: "kafka:audit"}, outside); !strings.Contains(fmt.Sprint(r.Notes),
 		"no delivery for 30 s") {
 		t.Errorf("notes: got %q, want \"no delivery for 30 s\"", r.Notes)
@@ -319,7 +371,7 @@ func TestStallThatGoesOnIsNoSuccess(t *testing.T) {
 		"no completed fetch")
 	q.Requests(101, 250, 300, EmptyFetches)
 	checkAnswers(t, reportOn(q.String(), ledger.Options{}, ledger.ExternalFacts{}), "ok ok not_checked",
-		"kept responding")
+		"No pod, partition or period")
 }
 
 // The brokers are asked before and after the log is read. If a stall ends in between, they have no lag, and the log
@@ -363,7 +415,10 @@ func TestStallThatEndsJustBeyondTheLog(t *testing.T) {
 			g := outside.Brokers.Groups["billing"]
 			g.Partitions = append(g.Partitions, flowing)
 			r := reportOn(q.String(), ledger.Options{Sink: "kafka:audit"}, outside)
-			checkAnswers(t, r, "ok "+string(c.want)+" ok", "had no delivery")
+			checkAnswers(t, r, "ok "+string(c.want)+" ok", "")
+			if isNamed := strings.Contains(fmt.Sprint(r), "had no delivery"); isNamed != (c.want != OK) {
+				t.Errorf("the stall is named: %v, want that only if records have waited", isNamed)
+			}
 		})
 	}
 }

@@ -216,6 +216,8 @@ type Topic struct {
 	// PartitionsWithoutLag counts the partitions whose records are not in Lag, because the group has acknowledged
 	// nothing there.
 	PartitionsWithoutLag int `json:"partitions_without_lag,omitempty"`
+	// Remark is the end of the reason of Succeeds that the notes of the report have, too.
+	Remark string `json:"-"`
 	// OldestWaitingMs is the age of the oldest record of the lag, at least.
 	OldestWaitingMs int64 `json:"oldest_waiting_ms,omitempty"`
 	LagTrend        Trend `json:"lag_trend,omitempty"`

@@ -287,6 +287,9 @@ func (v *View) GroupConfig(t *Topic) sharelag.Config {
 // Waiting counts the offsets of the lag that the log shows neither as settled nor as held. The broker's
 // lag can still have some of those, such as markers that a client never acknowledges.
 func (account *Account) Waiting() int64 {
+	if account.LoneOffset().IsMarker() {
+		return 0
+	}
 	waiting, _ := account.Unsettled()
 	return min(waiting, *account.Broker.Lag)
 }

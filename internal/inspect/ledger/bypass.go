@@ -116,7 +116,8 @@ func (v *View) membersInNoLog(t *Topic) []sharelag.Member {
 
 // wouldLogEachMember reports whether the events that were read would name each of today's proxied members of a group.
 func (v *View) wouldLogEachMember(group string) bool {
-	isAboutThePresent := v.Options.Until.IsZero() && (v.upToDate || !v.isLogStillGrowing())
+	isRecentFile := !v.isLogStillGrowing() && v.QueriedAt.Sub(v.End) < HistoricAfter
+	isAboutThePresent := v.Options.Until.IsZero() && (v.upToDate || isRecentFile)
 	recently := v.End.Add(-maxIdleEventGap)
 	readSince := max(v.From, v.sightings.overflowedAt, micros.FromTime(v.CompleteSince))
 	if !isAboutThePresent || v.Unread != "" || readSince > recently {
@@ -151,9 +152,7 @@ func (v *View) bypassedPartitions(t *Topic) map[int32]micros.Time {
 	}
 
 	observedUntil := micros.FromTime(v.Brokers.At)
-	isRunning := func(s *Stream) bool { return !v.hasEnded(s) }
-	hasRunningProxy := slices.ContainsFunc(slices.Collect(maps.Values(v.Streams)), isRunning)
-	if hasRunningProxy && !v.haveAllMembersLeft(t) { // otherwise the log need not grow
+	if v.hasRunningProxy() && !v.haveAllMembersLeft(t) { // otherwise the log need not grow
 		observedUntil = min(observedUntil, v.End)
 	}
 
@@ -165,23 +164,52 @@ func (v *View) bypassedPartitions(t *Topic) map[int32]micros.Time {
 		if slices.ContainsFunc(v.LimitsByGroup[t.Group.Name], mayHaveHeldBack) {
 			delay = limitlog.MaxRepeatInterval // only the next event about the limit names a new member
 		}
-		if observedUntil.Sub(listed.since) < micros.FromDuration(delay) {
+		if !v.haveFilesEnded() && observedUntil.Sub(listed.since) < micros.FromDuration(delay) {
 			continue
 		}
+
+		joined := max(listed.absentAt, v.earliestBypass(t))
 		for _, partition := range m.Assigned[t.Name] {
-			if begin, ok := partitions[partition]; !ok || listed.absentAt < begin {
-				partitions[partition] = listed.absentAt
+			if begin, ok := partitions[partition]; !ok || joined < begin {
+				partitions[partition] = joined
 			}
 		}
 	}
 	return partitions
 }
 
+func (v *View) hasRunningProxy() bool {
+	isRunning := func(s *Stream) bool { return !v.hasEnded(s) }
+	return slices.ContainsFunc(slices.Collect(maps.Values(v.Streams)), isRunning)
+}
+
+// haveFilesEnded reports whether the logs are files of proxies that have all stopped. No member can still show up
+// there.
+func (v *View) haveFilesEnded() bool {
+	return !v.isLogStillGrowing() && len(v.Streams) > 0 && !v.hasRunningProxy()
+}
+
+// earliestBypass returns the time before which today's members say nothing about a topic, or 0. If all members of some
+// files have left, today's members may be their successors.
+func (v *View) earliestBypass(t *Topic) micros.Time {
+	if v.haveAllMembersLeft(t) {
+		return v.End
+	}
+	return 0
+}
+
 // mayHaveBypass reports whether holes are excused only because a member that is in no log may be new.
 func (v *View) mayHaveBypass() bool {
-	isExcused := func(h unloggedRange) bool { return h.Kind == HoleMaybeEmpty }
-	hasExcusedHole := func(account *Account) bool { return slices.ContainsFunc(account.Holes, isExcused) }
+	isFileStale := !v.isLogStillGrowing() && v.QueriedAt.Sub(v.End) > maxIdleEventGap
 	for t, accounts := range v.Accounts {
+		// A second look shows nothing new if the files have ended, or if their proxies have died with their members.
+		if v.haveFilesEnded() || (isFileStale && !v.haveAllMembersLeft(t)) {
+			continue
+		}
+
+		since := v.earliestBypass(t)
+		isExcused := func(h unloggedRange) bool { return h.Kind == HoleMaybeEmpty && h.At >= since }
+		hasExcusedHole := func(account *Account) bool { return slices.ContainsFunc(account.Holes, isExcused) }
 		if slices.ContainsFunc(accounts, hasExcusedHole) && len(v.membersInNoLog(t)) > 0 {
 			return true
 		}

@@ -1,7 +1,9 @@
 package ledger
 
 import (
+	"cmp"
 	"hash/maphash"
+	"maps"
 	"slices"
 	"sort"
 
@@ -17,11 +19,15 @@ import (
 // minPause is above what a restart of a proxy, a member or a broker takes.
 const minPause = 10 * micros.Second
 
+// With random arrivals, one gap in 20,000 has room for minMissedDeliveries.
+const minMissedDeliveries = 10
+
 // deliveryBurst is a run of deliveries from a partition without a pause. A queue that always flows has only one.
 type deliveryBurst struct {
 	from, to        micros.Time
 	deliveries      int64
 	lowest, highest int64 // offsets
+	firstSize       int64 // records in its first delivery
 	first, last     session
 }
 
@@ -35,6 +41,9 @@ type session struct {
 func (b *deliveryBurst) merge(later *deliveryBurst) {
 	if later.to != b.to { // or else it is another range of the same response
 		b.deliveries += later.deliveries
+	}
+	if later.to == b.from {
+		b.firstSize += later.firstSize
 	}
 	if later.to >= b.to {
 		b.to = later.to
@@ -59,6 +68,7 @@ func (l *Ledger) addToDeliveryBursts(b *Batch, delivery *deliveryRange) {
 		deliveries: 1,
 		lowest:     delivery.first,
 		highest:    delivery.last,
+		firstSize:  delivery.size(),
 		first:      in,
 		last:       in,
 	}
@@ -140,11 +150,12 @@ type Pause struct {
 	KnowsFetches bool   // the log would show that
 	// it goes on in the log, and the brokers say that records have waited in it, and are settled by now
 	Waited bool
+	// NothingWaited says that the partition had no record to deliver, as far as the brokers and the log show.
+	NothingWaited bool
 }
 
 // PausesOf returns the pauses of a topic that reach into the period, without the time in which a limit has caused them.
 func (v *View) PausesOf(t *Topic) (all []Pause) {
-	const minMissedDeliveries = 10 // with random arrivals, one gap in 20,000 has room for so many deliveries
 	for _, account := range v.Accounts[t] {
 		var flowed micros.Duration
 		var deliveries int64
@@ -206,11 +217,66 @@ func (v *View) PausesOf(t *Topic) (all []Pause) {
 			due := !p.Ongoing || p.Length() >= 3*micros.Minute // the event about its middle comes up to a minute late
 			p.KnowsFetches = complete && due && !v.hasLogGapDuring(p.Member, p.Span)
 			p.Waited = p.Ongoing && v.hasSettledOldRecordsAfterLogEnd(account, p.To)
+			if i+1 < len(account.bursts) {
+				p.NothingWaited = v.hasNothingWaitedBetween(account, &p, &before, &after)
+			} else {
+				p.NothingWaited = isNothingWaiting(account, &p)
+			}
 			all = append(all, p)
 		}
 	}
 
 	return all
+}
+
+// isNothingWaiting is for a pause that goes on. Without the brokers, the log must explain the pause, and show no
+// record that waits.
+func isNothingWaiting(account *Account, p *Pause) bool {
+	if !account.Broker.HasLag() || account.Broker.Log.Arrived == nil {
+		return (p.Fetched || p.Closed) && account.Balance.Waiting == 0
+	}
+	return !p.Waited && account.Waiting() <= account.Broker.Log.Arrived[Age10s]
+}
+
+// hasNothingWaitedBetween is for a pause that has ended. It goes by when the next record has arrived. If the brokers do
+// not tell, the fetches must have had responses, and the next delivery must not look like a backlog.
+func (v *View) hasNothingWaitedBetween(account *Account, p *Pause, before, after *deliveryBurst) bool {
+	if after.lowest <= before.highest { // a record was left from before
+		return false
+	}
+
+	if account.Broker != nil && account.Broker.Log != nil {
+		if v.Brokers.EndBy(account.Broker, after.from.Add(-minPause/2)) > after.lowest {
+			return false
+		}
+		if v.Brokers.FirstSince(account.Broker, after.from.Add(-minPause)) <= after.lowest {
+			return true
+		}
+	}
+
+	const minBacklogFactor = 10
+	usualSize := (before.highest - before.lowest + 1) / before.deliveries
+	return p.Fetched && after.firstSize < minBacklogFactor*max(usualSize, before.firstSize)
+}
+
+// timesBeforeLongestPausesEnd returns the times at which the ends of the partitions tell whether records have waited in
+// the longest pauses.
+func (l *ledgerState) timesBeforeLongestPausesEnd(maxTimes int) []micros.Time {
+	lengths := map[micros.Time]micros.Duration{}
+	for _, p := range l.partitions {
+		for i := 1; i < len(p.bursts); i++ {
+			before, end := &p.bursts[i-1], p.bursts[i].from
+			if before.deliveries >= minMissedDeliveries && end > l.Since {
+				at := end.Add(-minPause / 2).Truncate(minPause / 2) // partitions that resume together share it
+				lengths[at] = max(lengths[at], end.Sub(before.to))
+			}
+		}
+	}
+
+	times := slices.SortedFunc(maps.Keys(lengths), func(a, b micros.Time) int {
+		return cmp.Or(cmp.Compare(lengths[b], lengths[a]), cmp.Compare(a, b))
+	})
+	return times[:min(len(times), maxTimes)]
 }
 
 // hasSettledOldRecordsAfterLogEnd reports whether the group has settled records beyond the log that had waited long at

@@ -402,7 +402,9 @@ func (v *View) OldestWait(account *Account) (wait micros.Duration) {
 	if !account.Broker.HasLag() || *account.Broker.Lag == 0 {
 		return 0
 	}
-	wait = micros.FromDuration(account.Broker.Waited)
+	if !account.hasOnlyMarkersAsOldLag() {
+		wait = micros.FromDuration(account.Broker.Waited)
+	}
 	for r := range account.unsettled.Within(max(account.Broker.Start, account.Broker.Log.Start),
 		account.DeliveredEnd()-1) {
 		if r.Value.state == stateInFlight || (r.Value.state.awaitsRedelivery() && !v.hasGroupMovedPast(account, r)) {

@@ -116,6 +116,21 @@ func (s *Snapshot) FirstSince(p *Partition, since micros.Time) int64 {
 	return first
 }
 
+// EndBy returns the highest end that a partition is known to have reached by a time, or else 0.
+func (s *Snapshot) EndBy(p *Partition, until micros.Time) (highest int64) {
+	for at := range s.History {
+		if end, known := s.EndAt(p, at); known && at <= until {
+			highest = max(highest, end)
+		}
+	}
+	for i, arrived := range p.Log.Arrived {
+		if micros.FromTime(s.At.Add(-Ages[i])) <= until {
+			highest = max(highest, p.Log.End-arrived)
+		}
+	}
+	return highest
+}
+
 // FirstInHistory is FirstSince by History alone.
 func (s *Snapshot) FirstInHistory(p *Partition, since micros.Time) int64 {
 	first := p.Log.End

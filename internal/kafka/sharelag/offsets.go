@@ -20,6 +20,8 @@ type Log struct {
 	Arrived []int64
 	// Uncommitted counts the offsets from the first record of the oldest open transaction on. Only a Snapshot has it.
 	Uncommitted int64
+	// Last is what the offset before End holds. Only MarkerCheck.Check sets it.
+	Last LastOffset
 }
 
 // The timestamps with which ListOffsets asks for the ends of a log.

@@ -25,6 +25,9 @@ type Replication struct {
 	Leaderless, BelowMinISR []Outage
 	Down                    []int32 // brokers with a replica that are not in the cluster now
 	InDoubt                 bool    // a partition has lost all followers, and the minimum is unknown
+
+	topicID [16]byte
+	leaders map[int32]int32 // by partition
 }
 
 // Outage is a partition that takes no records.
@@ -79,7 +82,10 @@ func replicationFromMetadata(
 	minInSync int,
 ) Replication {
 	r := Replication{ID: base64.RawURLEncoding.EncodeToString(t.TopicID[:]), Partitions: int32(len(t.Partitions))}
+	r.topicID = t.TopicID
+	r.leaders = map[int32]int32{}
 	for _, p := range t.Partitions {
+		r.leaders[p.Partition] = p.Leader
 		needed := min(minInSync, len(p.Replicas)) // as brokers do
 		switch {
 		case p.Leader < 0:

@@ -304,3 +304,13 @@ func TestTopic(t *testing.T) {
 		t.Errorf("got %+v, want a hint at --since", r)
 	}
 }
+
+func TestRemarkIsPrintedOnce(t *testing.T) {
+	t.Parallel()
+	l := healthy()
+	l.Member("pod-a").Deliver(700, 1000, 1199, 1).Ack(700.25, "accept")
+	r := clitest.RunWithStdin(l.String(), "report", "--all")
+	if got := strings.Count(r.Out, "had no delivery"); got != 1 {
+		t.Errorf("got %d remarks on the pause, want 1:\n%s%s", got, r.Out, r.Err)
+	}
+}

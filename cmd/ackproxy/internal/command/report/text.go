@@ -279,8 +279,9 @@ func (p *printer) printCheckResults(topics []findings.Topic) {
 		for _, q := range findings.Questions {
 			result := fmt.Sprintf("%-13s", underscoresToSpaces(t.Checks[q]))
 			question := fmt.Sprintf("%s%-11s", indent, underscoresToSpaces(q))
+			reason := strings.TrimSpace(strings.TrimSuffix(t.Reasons[q], t.Remark)) // the notes follow
 			p.printWrapped(term.Plain, question+p.look.Paint(checkResultStyles[t.Checks[q]], result),
-				strings.Repeat(" ", len(question+result)), t.Reasons[q])
+				strings.Repeat(" ", len(question+result)), reason)
 		}
 	}
 

@@ -88,7 +88,7 @@ func (p *Page) WatchLag(ctx context.Context, source *kgo.Client, warn source.War
 		}
 
 		nextRound := time.After(pause)
-		p.lag.rotationErr = p.lag.snapshots.refreshOldest(ctx, source, p.lag.rotatingGroups)
+		p.lag.rotationErr = p.lag.snapshots.refreshOldest(ctx, source, p.lag.rotatingGroups, &p.lag.Markers)
 		select {
 		case <-nextRound:
 		case <-ctx.Done():

@@ -110,6 +110,6 @@ func TestGroupsOfOtherTeamsTakeTurns(t *testing.T) {
 			t.Fatalf("round %d: %d others asked for, %d groups known, want %d others, and ours fresh",
 				round, asked("other-"), len(survey.Groups), want)
 		}
-		p.lag.snapshots.refreshOldest(t.Context(), source, p.lag.rotatingGroups)
+		p.lag.snapshots.refreshOldest(t.Context(), source, p.lag.rotatingGroups, &p.lag.Markers)
 	}
 }

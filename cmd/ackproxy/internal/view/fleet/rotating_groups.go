@@ -33,7 +33,12 @@ func (s rotatingSnapshots) pruneAndSelect(groups []string) map[string]*sharelag.
 }
 
 // refreshOldest queries the groups whose lag is oldest.
-func (s rotatingSnapshots) refreshOldest(ctx context.Context, source *kgo.Client, groups []string) error {
+func (s rotatingSnapshots) refreshOldest(
+	ctx context.Context,
+	source *kgo.Client,
+	groups []string,
+	markers *sharelag.MarkerCheck,
+) error {
 	queriedAt := func(group string) (at time.Time) {
 		if s[group] != nil {
 			return s[group].At
@@ -46,6 +51,7 @@ func (s rotatingSnapshots) refreshOldest(ctx context.Context, source *kgo.Client
 	})
 	groups = groups[:min(len(groups), rotatingGroupsPerRound)]
 	snapshot := sharelag.TakeSnapshot(ctx, source, groups...)
+	markers.Check(ctx, source, snapshot)
 
 	for _, group := range groups {
 		latest := *snapshot

@@ -29,6 +29,9 @@ type Lag struct {
 	latest    atomic.Pointer[sharelag.Snapshot] // never changed
 	recent    []*sharelag.Snapshot              // without their Earlier, oldest first
 	isPolling atomic.Bool                       // a snapshot will come
+
+	// Markers belongs to the goroutine that queries the brokers.
+	Markers sharelag.MarkerCheck
 }
 
 // Latest returns the snapshot, or nil. It is safe for concurrent use.
@@ -39,6 +42,7 @@ func (l *Lag) QueryBrokers(ctx context.Context, brokers *kgo.Client, groups []st
 	snapshot := sharelag.TakeSnapshot(ctx, brokers, groups...)
 	snapshot.AddHistory(ctx, brokers, timeline.WindowBoundaries(snapshot.At, FindingsWindow),
 		cmp.Or(l.Latest(), snapshot).History)
+	l.Markers.Check(ctx, brokers, snapshot)
 	return snapshot
 }
 
