@@ -12,6 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ackproxy/ackproxy/e2e/deadletter"
 	"github.com/ackproxy/ackproxy/e2e/gateway"
@@ -22,12 +23,12 @@ import (
 
 var advisesRights = regexp.MustCompile(`(?i)\b(allow|grant) |no permission|AUTHORIZATION_FAILED|assumed|lacks Describe|cannot be seen`)
 
-// newShell returns a function that runs commands in a directory, with ackproxy and kafka-acls.sh. They must succeed.
+// newShell returns a function that runs commands in a directory, with ackproxy and Kafka's tools. They must succeed.
 func newShell(t *testing.T, home string) func(commands string, want ...string) string {
 	program, err := gateway.Program()
 	noError(t, err)
 	noError(t, os.Symlink(program, filepath.Join(home, "ackproxy")))
-	noError(t, kafka.InstallACLTool(t.Context(), home))
+	noError(t, kafka.InstallTools(t.Context(), home))
 
 	return func(commands string, want ...string) string {
 		t.Helper()
@@ -148,6 +149,14 @@ func followFirstDay(t *testing.T, existing existingACLs, login loginFunc) {
 	withoutAdvice("ackproxy report"+reader, "billing")
 	withoutAdvice("ackproxy dlq show"+operator, "orders-0")
 	withoutAdvice("ackproxy dlq discard --filter offset=0" + operator)
+	if existing.deniesByDefault {
+		leave := joinShareGroup(t, c, "salaries", "payroll", as(bob))
+		out := shell("ackproxy dlq redrive --dry-run"+operator, "a topic on which this user lacks Describe")
+		if strings.Contains(out, "Describe on groups") {
+			t.Error("beside another team's group, the redrive asks for a right that the operator has")
+		}
+		leave()
+	}
 	withoutAdvice("ackproxy dlq redrive"+operator, " 1 replayed")
 	f.read("orders", 3)
 	withoutAdvice("ackproxy validate --online --from kafka:ackproxy.audit --dlq-prefix dlq. --command-config operator.properties")
@@ -173,6 +182,29 @@ func followFirstDay(t *testing.T, existing existingACLs, login loginFunc) {
 	}
 	for _, denied := range denials {
 		shell("! ackproxy dlq show --command-config "+denied, "TOPIC_AUTHORIZATION_FAILED")
+	}
+}
+
+// joinShareGroup adds a member that has an assignment, and never fetches.
+func joinShareGroup(t *testing.T, c *kafka.Cluster, group, topic string, user kgo.Opt) (leave func()) {
+	member, err := kgo.NewClient(kgo.SeedBrokers(c.Bootstrap()), user)
+	noError(t, err)
+	t.Cleanup(member.Close)
+
+	heartbeat := kmsg.ShareGroupHeartbeatRequest{GroupID: group, MemberID: "idle", SubscribedTopicNames: []string{topic}}
+	testkit.Within(t, time.Minute, "an assignment", func() bool {
+		resp, err := heartbeat.RequestWith(t.Context(), member)
+		if err != nil || resp.ErrorCode != 0 {
+			return false
+		}
+		heartbeat.MemberEpoch = resp.MemberEpoch
+		return resp.Assignment != nil && len(resp.Assignment.TopicPartitions) > 0
+	})
+
+	return func() {
+		heartbeat.MemberEpoch = -1
+		_, err := heartbeat.RequestWith(t.Context(), member)
+		noError(t, err)
 	}
 }
 

@@ -82,7 +82,7 @@ memory-limit: ## work off a backlog of large records in cgroups of 64 and 128 Mi
 	go run ./e2e/memorylimit -metadata
 
 ##@ Long runs: the audit log and reports
-.PHONY: fleet audit-faults audit-truth incidents simulation
+.PHONY: fleet audit-faults audit-truth incidents quiet simulation
 
 fleet: ## kill a pod, kill a proxy 100 times, and stop the audit cluster for a minute (10 minutes)
 	E2E_FLEET_RECORDS=1500 E2E_FLEET_KILLS=100 E2E_FLEET_OUTAGE=60s go test -v -count 1 -timeout 60m -run TestFleet ./e2e
@@ -99,6 +99,9 @@ audit-truth: ## check the audit log of RECORDS (10000) records under the setting
 
 incidents: ## stage each finding of "ackproxy report" and its healthy twins, for each of SEEDS (20 s each); BROKER=kafka uses a real broker
 	for seed in $(SEEDS); do go run ./e2e/run incidents -seed $$seed -broker $(BROKER) || exit 1; done
+
+quiet: ## run ten healthy queues, and fail for any finding or worrying note of report or the web UI (3 minutes)
+	go test -tags quiet -v -count 1 -timeout 20m -run TestQuiet ./e2e
 
 simulation: ## compare the answers of "ackproxy report" with the ledgers of 720 simulated runs
 	go test ./internal/inspect/findings -run Simulated -seeds 15

@@ -8,10 +8,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/ackproxy/ackproxy/e2e/deadletter"
 	"github.com/ackproxy/ackproxy/internal/inspect/findings"
 	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
 	"github.com/ackproxy/ackproxy/internal/kafka/sharelag"
 	"github.com/ackproxy/ackproxy/internal/testkit"
+	"github.com/ackproxy/ackproxy/internal/testkit/testenv"
 )
 
 // TestBrokersAlone: without a log, the brokers tell that nobody fetches, and that records were deleted unread.
@@ -63,4 +65,36 @@ func TestBrokersAlone(t *testing.T) {
 	deleted, err := c.Admin().DeleteRecords(ctx, end)
 	noError(t, err, deleted.Error())
 	await(0, "were deleted")
+}
+
+// TestMarkerCheckNeedsRead: a broker refuses the fetch of a user who may only describe the topic.
+func TestMarkerCheckNeedsRead(t *testing.T) {
+	testenv.BeforeRelease(t, "a cluster with ACLs")
+	c := sharedCluster(t, secured)
+	ctx := within(t, 5*time.Minute)
+	const name = "marker-check"
+	_, err := c.CreateTopic(ctx, name, 1)
+	noError(t, err, c.ShareGroup(ctx, name, nil), c.Produce(ctx, name, 1, 1))
+	allow := func(user string, operation kadm.ACLOperation) *kadm.ACLBuilder {
+		return kadm.NewACLs().Allow("User:" + user).AllowHosts().ResourcePatternType(kadm.ACLPatternLiteral).
+			Topics(name).Groups(name).Operations(operation)
+	}
+	noError(t, c.Allow(ctx, allow(alice, kadm.OpRead), allow(bob, kadm.OpDescribe)))
+
+	consumer := deadletter.Consumer{Bootstrap: c.Bootstrap(), Group: name, Topic: name, Opts: []kgo.Opt{as(alice)},
+		Carrier: deadletter.OnShareAcknowledge}
+	_, err = consumer.Settle(ctx, 1)
+	noError(t, err, c.Produce(ctx, name, 1, 1))
+
+	for user, want := range map[string]sharelag.LastOffset{alice: sharelag.LastRecord, bob: sharelag.LastDenied} {
+		reader, err := kgo.NewClient(kgo.SeedBrokers(c.Bootstrap()), as(user))
+		noError(t, err)
+		defer reader.Close()
+		testkit.Within(t, time.Minute, "the last offset as "+user, func() bool {
+			s := sharelag.TakeSnapshot(ctx, reader, name)
+			new(sharelag.MarkerCheck).Check(ctx, reader, s)
+			all := s.Groups[name].Partitions
+			return len(all) == 1 && all[0].HasLag() && all[0].Log.Last == want
+		})
+	}
 }

@@ -14,14 +14,28 @@ func ShareGroupsTool(ctx context.Context, args ...string) (*exec.Cmd, error) {
 	return tool(ctx, "consumer.group.ShareGroupCommand", args...)
 }
 
-// InstallACLTool writes kafka-acls.sh into a directory.
-func InstallACLTool(ctx context.Context, dir string) error {
-	cmd, err := tool(ctx, "AclCommand")
-	if err != nil {
-		return err
+// toolClasses has the main classes of Kafka's scripts.
+var toolClasses = map[string]string{
+	"kafka-acls.sh":                   "AclCommand",
+	"kafka-configs.sh":                "ConfigCommand",
+	"kafka-console-producer.sh":       "ConsoleProducer",
+	"kafka-console-share-consumer.sh": "consumer.ConsoleShareConsumer",
+	"kafka-topics.sh":                 "TopicCommand",
+}
+
+// InstallTools writes the scripts that the manual uses into a directory.
+func InstallTools(ctx context.Context, dir string) error {
+	for name, class := range toolClasses {
+		cmd, err := tool(ctx, class)
+		if err != nil {
+			return err
+		}
+		script := "#!/bin/sh\nexec '" + strings.Join(cmd.Args, "' '") + "' \"$@\"\n"
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(script), 0o700); err != nil {
+			return err
+		}
 	}
-	script := "#!/bin/sh\nexec '" + strings.Join(cmd.Args, "' '") + "' \"$@\"\n"
-	return os.WriteFile(filepath.Join(dir, "kafka-acls.sh"), []byte(script), 0o700)
+	return nil
 }
 
 func tool(ctx context.Context, class string, args ...string) (*exec.Cmd, error) {

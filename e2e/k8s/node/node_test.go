@@ -317,7 +317,7 @@ func secrets(t *testing.T) {
 // TestDownloads fetches Kafka and its tools, which the other tests cannot do from their own network.
 func TestDownloads(t *testing.T) {
 	_, err := kafka.Jars(t.Context(), kafka.Versions[0])
-	check(t, errors.Join(err, kafka.InstallACLTool(t.Context(), t.TempDir())))
+	check(t, errors.Join(err, kafka.InstallTools(t.Context(), t.TempDir())))
 }
 
 // TestNode runs all tests on one node.

@@ -41,7 +41,7 @@ func addUsers(t *testing.T, c *kafka.Cluster, dir string) {
 	hosts := dir + "/hosts"
 	check(t, os.WriteFile(hosts, []byte("127.0.0.1 localhost\n"+nodeIP+" kafka.example.com\n"), 0o644))
 	run(t, "", "mount", "--bind", hosts, "/etc/hosts")
-	check(t, kafka.InstallACLTool(t.Context(), dir+"/bin"))
+	check(t, kafka.InstallTools(t.Context(), dir+"/bin"))
 	run(t, "", "bash", "-c", shell+block(t, "ackproxy acls"), "bash", dir) // a JVM for each ACL can outlast the timeout of paste
 
 	run(t, "", "kubectl", "create", "secret", "generic", "billing", "--from-literal", "PASSWORD="+kafka.Password("billing"))
