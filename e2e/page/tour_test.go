@@ -162,7 +162,7 @@ const tableSums = `[...document.querySelectorAll('#series-rows > *')].reduce((su
 
 // checkChart points at each column, and compares its values and the heights of its bars with the table.
 func checkChart(t *testing.T, ctx context.Context) {
-	until[bool](t, ctx, `!!document.querySelector('#lag-chart path.waiting') && document.querySelector('#work-chart .label.limit')?.textContent.includes('removed')`)
+	until[bool](t, ctx, `!!document.querySelector('#lag-chart path.lag') && document.querySelector('#work-chart .label.limit')?.textContent.includes('removed')`)
 	do(t, ctx, chromedp.Click("#freeze"))
 	table := eval(t, ctx, chromedp.Evaluate[map[string][]int64](tableSums))
 	centres := eval(t, ctx, chromedp.Evaluate[[][2]float64](

@@ -58,9 +58,10 @@ func (*emptyLog) Close() error { return nil }
 func NewBrokersPage() *Page {
 	p := &Page{}
 	p.live = live.New(live.Config{
-		Open:    func(ctx context.Context) source.Source { return &emptyLog{ctx: ctx} },
-		Brokers: p.lag.Latest,
-		Notes:   p.lag.brokerErrorNotes,
+		Open:       func(ctx context.Context) source.Source { return &emptyLog{ctx: ctx} },
+		Brokers:    p.lag.Latest,
+		LagHistory: p.lag.History,
+		Notes:      p.lag.brokerErrorNotes,
 		About: func() live.About {
 			return live.About{
 				Cluster:   "the brokers alone, without an audit topic" + p.groups.title,
@@ -104,6 +105,7 @@ func NewPage(topic *kafkalog.Topic, warn source.Warn) *Page {
 		Roster:       p.monitor.cachedRoster,
 		ProxyGone:    p.monitor.isProxyGone,
 		Brokers:      p.lag.Latest,
+		LagHistory:   p.lag.History,
 		Connected:    func() bool { return p.monitor.topicStatus().Complete() },
 		Sink:         roster.TopicSinkPrefix,
 		ExternalGaps: func() []coverage.Gap { return p.monitor.summarizeFleet().gaps },

@@ -20,11 +20,14 @@ type chartView struct {
 	Accepted []*int64 `json:"accepted,omitempty"`
 	Released []*int64 `json:"released,omitempty"`
 	Rejected []*int64 `json:"rejected,omitempty"`
+	Expired  []*int64 `json:"expired,omitempty"` // deliveries whose lock has expired
 	// not yet delivered at the end of the column, in the partitions for which that is known
 	Waiting []*int64 `json:"waiting,omitempty"`
 	LagNow  []*int64 `json:"lag_now,omitempty"` // only in the last column
 	LagAt   int64    `json:"lag_at,omitempty"`  // when the brokers reported LagNow, in milliseconds
 	Bands   []band   `json:"bands,omitempty"`   // the most important first
+
+	LagLines [][]LagSample `json:"lag_lines,omitempty"` // the brokers' lag, wherever they were asked
 }
 
 // band is the period of a limit, or one in which a rule has acted on acknowledgements. Its times are in milliseconds.
@@ -41,6 +44,7 @@ func buildChart(s *timeline.Series, r *findings.Report, group string) *chartView
 		Accepted: s.Total(timeline.Accepted, ""),
 		Released: s.Total(timeline.Released, ""),
 		Rejected: s.Total(timeline.Rejected, ""),
+		Expired:  s.Total(timeline.LockEnded, event.ReasonLockTimeout),
 		Waiting:  s.Total(timeline.Lag, timeline.LagBeyondLog),
 		LagNow:   s.Total(timeline.Lag, timeline.LagNow),
 	}

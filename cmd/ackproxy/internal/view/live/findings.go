@@ -46,6 +46,7 @@ type analysis struct {
 	firstSeq    uint64
 	computedAt  time.Time
 	computeTime time.Duration
+	lagHistory  func(group string) []LagSample // may be nil
 }
 
 func newAnalysis(sink string) analysis {
@@ -161,6 +162,9 @@ func (a *analysis) groupTimeline(group string) seriesView {
 		series := a.analyzer.Series(group)
 		chart := buildChart(series, a.latest, group)
 		chart.LagAt = max(a.brokersQueriedAt.UnixMilli(), 0)
+		if a.lagHistory != nil && len(series.Columns) > 0 {
+			chart.LagLines = splitIntoLagLines(a.lagHistory(group), series.Columns[0])
+		}
 		a.series[group] = seriesView{Group: group, Series: series.Merged(), Chart: chart}
 	}
 	return a.series[group]

@@ -24,11 +24,12 @@ const (
 	rateInterval = 30 * time.Second
 )
 
-// Lag has the brokers' latest snapshot. It keeps no older lag, because a stale one would mislead an autoscaler.
+// Lag has the brokers' latest snapshot. An older lag is only for the chart: a stale one would mislead an autoscaler.
 type Lag struct {
 	latest    atomic.Pointer[sharelag.Snapshot] // never changed
 	recent    []*sharelag.Snapshot              // without their Earlier, oldest first
 	isPolling atomic.Bool                       // a snapshot will come
+	history   lagHistory
 
 	// Markers belongs to the goroutine that queries the brokers.
 	Markers sharelag.MarkerCheck
@@ -59,7 +60,10 @@ func (l *Lag) StoreWithOlder(snapshot *sharelag.Snapshot, older map[string]*shar
 		latest.CompareWithEarlier(l.recent[0])
 	}
 	l.recent = append(l.recent, snapshot)
-	l.latest.Store(latest.WithOlder(older))
+
+	all := latest.WithOlder(older)
+	l.history.add(all)
+	l.latest.Store(all)
 }
 
 // LagPollInterval returns how long to wait after a snapshot. A cluster that needs long for it is asked less often.

@@ -5,15 +5,17 @@ import { short } from './names.js';
 /**
  * @typedef {(number | null)[]} Values
  * @typedef {{ label: string, from: number, to?: number, limit?: boolean, pause?: boolean }} Band
- * @typedef {{ accepted?: Values, released?: Values, rejected?: Values, waiting?: Values, lag_now?: Values, lag_at?: number, bands?: Band[] }} Sums
+ * @typedef {{ at: number, lag: number }} LagSample
+ * @typedef {{ accepted?: Values, released?: Values, rejected?: Values, expired?: Values, waiting?: Values,
+ *   lag_now?: Values, lag_at?: number, lag_lines?: LagSample[][], bands?: Band[] }} Sums
  * @typedef {{ columns?: string[], step_ms?: number, until?: string, chart?: Sums }} Series
  * @typedef {Sums & { starts: number[], step: number, until: number }} Data
  * @typedef {{ x: (ms: number) => number, y: (n: number) => number, right: number, top: number, bottom: number, rem: number }} Frame
  */
 
-const OUTCOMES = /** @type {const} */ (['accepted', 'released', 'rejected']);
+const OUTCOMES = /** @type {const} */ (['accepted', 'released', 'rejected', 'expired']);
 /** Where the bar of each outcome begins in its column, and how wide it is. */
-const BARS = { accepted: [0.04, 0.92], released: [0.14, 0.42], rejected: [0.6, 0.26] };
+const BARS = { accepted: [0.04, 0.92], released: [0.08, 0.28], rejected: [0.38, 0.24], expired: [0.64, 0.28] };
 const FEWEST_COLUMNS = 6, MOST_LANES = 4;
 
 /** @type {Data | undefined} */
@@ -163,30 +165,46 @@ function drawBars(svg, { x, y, bottom }, of) {
 }
 
 /**
- * Draws the lag as a line through the ends of the columns, and the brokers' own count as a ring. The line is a lower bound. So it
- * leads on to the ring, and is left out if it has found nothing of what the brokers count.
+ * Returns the lower bound of the lag for the columns in which the brokers have not told the lag. It returns nothing if
+ * the bound has found nothing of what the brokers count.
+ * @param {Data} of
+ * @returns {Values}
+ */
+function waitingWithoutLag({ starts, step, waiting = [], lag_now = [], lag_lines = [] }) {
+  const hasLag = (/** @type {number} */ start) =>
+    lag_lines.some(line => line[0].at < start + step && start <= line[line.length - 1].at);
+  if (lag_now.at(-1) && !largest(waiting)) return [];
+  return waiting.map((n, column) => hasLag(starts[column]) || lag_now[column] != null ? null : n);
+}
+
+/**
+ * Draws the brokers' lag as a line that ends in a ring. Where they were not asked, a dashed line through the ends of the
+ * columns shows a lower bound.
  * @param {Element} svg
  * @param {Frame} frame
  * @param {Data} of
  * @returns {void}
  */
-function drawLag(svg, { x, y, top, bottom, right }, { starts, step, until, waiting = [], lag_now = [], lag_at = until }) {
-  const now = lag_now.at(-1) ?? null, points = now && !largest(waiting) ? [] : waiting;
-  let path = '', last = '';
-  points.forEach((n, column) => {
+function drawLag(svg, { x, y, top, bottom, right }, of) {
+  const { starts, step, until, lag_now = [], lag_at = until, lag_lines = [] } = of;
+  const waiting = waitingWithoutLag(of), now = lag_now.at(-1) ?? null;
+  let path = '';
+  waiting.forEach((n, column) => {
     if (n === null) return;
     const cx = x(Math.min(starts[column] + step, until));
-    last = `${cx},${y(n)}`;
-    path += (column && points[column - 1] !== null ? 'L' : 'M') + last;
-    svg.append(shape('circle', { class: 'waiting', cx, cy: y(n), r: 2.5 }));
+    path += `${column && waiting[column - 1] !== null ? 'L' : 'M'}${cx},${y(n)}`;
+    svg.append(shape('circle', { class: 'waiting', cx, cy: y(n), r: 2 }));
   });
   if (path) svg.append(shape('path', { class: 'waiting', d: path }));
-  if (now !== null) {
-    const cx = x(Math.min(lag_at, until));
-    if (last) svg.append(shape('path', { class: 'onward', d: `M${last}L${cx},${y(now)}` }));
-    svg.append(shape('circle', { class: 'lag-now', cx, cy: y(now), r: 4.5 }));
+
+  for (const line of lag_lines) {
+    const points = line.map(({ at, lag }) => `${x(Math.min(at, until))},${y(lag)}`);
+    svg.append(shape('path', { class: 'lag', d: `M${points[0]}L${points.join('L')}` })); // one point makes a dot
   }
-  if (!path && now === null) svg.append(shape('text', { class: 'time', x: (x(0) + right) / 2, y: (top + bottom) / 2 }, 'The lag is not known'));
+  if (now !== null) svg.append(shape('circle', { class: 'lag-now', cx: x(Math.min(lag_at, until)), cy: y(now), r: 4.5 }));
+  if (!path && !lag_lines.length && now === null) {
+    svg.append(shape('text', { class: 'time', x: (x(0) + right) / 2, y: (top + bottom) / 2 }, 'The lag is not known'));
+  }
 }
 
 /**
@@ -212,11 +230,12 @@ function draw() {
   if (!of || version === drawn) return;
   drawn = version;
   const bands = (of.bands ?? []).filter(band => (band.to ?? of.until) > of.starts[0]), lanes = lanesOf(bands);
-  const frame = drawFrame(work, { ...of, bands }, largest(of.accepted, of.released, of.rejected), lanes.length);
+  const frame = drawFrame(work, { ...of, bands }, largest(...OUTCOMES.map(name => of[name])), lanes.length);
   drawBands(work, frame, lanes, of.until);
   drawBars(work, frame, of);
   drawTargets(work, frame, of);
-  const beside = drawFrame(lag, { ...of, bands }, largest(of.waiting, of.lag_now), lanes.length);
+  const sampled = (of.lag_lines ?? []).flat().map(sample => sample.lag);
+  const beside = drawFrame(lag, { ...of, bands }, largest(of.waiting, of.lag_now, sampled), lanes.length);
   drawLag(lag, beside, of);
   drawTargets(lag, beside, of);
   showValues();
@@ -233,8 +252,9 @@ function describe(of, column) {
   const row = (/** @type {string} */ name, /** @type {number | null | undefined} */ n) => n == null ? [] : [h('p', h('span', name), ' ', h('b', number(n)))];
   return [
     h('p.quiet', `${clock(start)} to ${clock(end)}`),
-    ...OUTCOMES.flatMap(name => row(name, of[name]?.[column] ?? 0)),
+    ...OUTCOMES.flatMap(name => row(name === 'expired' ? 'lock expired' : name, of[name]?.[column] ?? 0)),
     ...row('waiting, at least', of.waiting?.[column]),
+    ...row('lag', of.lag_lines?.flat().findLast(({ at }) => start <= at && at < start + of.step)?.lag),
     ...row('lag now', of.lag_now?.[column]),
     ...(of.bands ?? []).filter(band => band.from < end && (band.to ?? end) > start).map(band => h('p.quiet', short(band.label, 24))),
   ];
