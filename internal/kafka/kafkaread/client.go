@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/ackproxy/ackproxy/internal/kafka/failover"
+	"github.com/ackproxy/ackproxy/internal/kafka/kafkaclient"
 	"github.com/ackproxy/ackproxy/internal/util/contexts"
 )
 
@@ -49,7 +50,7 @@ func NewClient(connection []kgo.Opt, more ...kgo.Opt) (*Client, error) {
 }
 
 func newClient(timeout time.Duration, connection []kgo.Opt, more ...kgo.Opt) (*Client, error) {
-	dial, err := dialerFromOptions(connection)
+	dial, err := kafkaclient.DialerOf(connection)
 	if err != nil {
 		return nil, err
 	}

@@ -2,31 +2,14 @@ package kafkaread
 
 import (
 	"context"
-	"errors"
 	"net"
 	"sync"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/ackproxy/ackproxy/internal/kafka/kafkaclient"
 )
 
-type dialFunc = func(ctx context.Context, network, address string) (net.Conn, error)
-
-// dialerFromOptions returns the function with which a client with these options connects. Only a client can tell.
-func dialerFromOptions(options []kgo.Opt) (dialFunc, error) {
-	client, err := kgo.NewClient(options...)
-	if err != nil {
-		return nil, err
-	}
-	defer client.Close()
-	dial, ok := client.OptValue(kgo.Dialer).(dialFunc)
-	if !ok {
-		return nil, errors.New("the Kafka client does not name its dialer")
-	}
-	return dial, nil
-}
-
-func withIdleTimeout(dial dialFunc) dialFunc {
+func withIdleTimeout(dial kafkaclient.DialFunc) kafkaclient.DialFunc {
 	return func(ctx context.Context, network, address string) (net.Conn, error) {
 		conn, err := dial(ctx, network, address)
 		if err != nil {

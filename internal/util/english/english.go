@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-type integer interface{ int | int64 | uint64 }
+type integer interface{ int | int32 | int64 | uint64 }
 
 // Count returns a number with its noun, as in "1 record" and "1200 batches".
 func Count[N integer](n N, noun string) string { return fmt.Sprint(n, " ", singularOrPlural(n, noun)) }

@@ -74,7 +74,11 @@ func Execute(root *cobra.Command, args []string, in io.Reader, out, errs io.Writ
 	root.SetOut(to)
 	root.SetErr(errs)
 
+	stopBrokerWatch := startBrokerWatch(root, errs)
 	cmd, err := root.ExecuteC()
+	stopBrokerWatch()
+	err = withBrokerWaitError(root, err)
+
 	var e *ExitError
 	switch {
 	case errors.As(err, &e):

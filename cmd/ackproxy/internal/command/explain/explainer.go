@@ -56,7 +56,7 @@ func (e *explainer) openRecordTopic(topic string) (err error) {
 
 	hasUpstream := !slices.Equal(e.config.Upstream.Bootstrap, config.Defaults().Upstream.Bootstrap)
 	e.sourceNamed = hasUpstream || cli.NamesBrokers(e.cmd)
-	e.records, err = cli.OpenTopic(e.cluster, topic)
+	e.records, err = cli.OpenWatchedTopic(e.cmd, e.cluster, topic)
 	return err
 }
 

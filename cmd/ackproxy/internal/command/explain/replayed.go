@@ -35,7 +35,7 @@ func (e *explainer) addReplayHistory(ctx context.Context, results []*explanation
 	}
 
 	// without it, a story says nothing about replays
-	history, _ := cli.ReadReplays(ctx, opts, results[0].Topic, e.warnOnce)
+	history, _ := cli.ReadReplays(ctx, cli.WatchBrokers(e.cmd, opts), results[0].Topic, e.warnOnce)
 
 	for _, s := range unaccepted {
 		r := s.Record

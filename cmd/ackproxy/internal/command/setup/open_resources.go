@@ -35,6 +35,7 @@ func (g grant) resources() (all []resource) {
 
 // findOpenResources returns the resources on which the brokers deny the user of --user-config nothing.
 func (o *aclOptions) findOpenResources(cmd *cobra.Command, grants []grant) (open []resource, err error) {
+	defer cli.AwaitBrokers(cmd)()
 	client, err := o.connectAsUser(cmd)
 	if err != nil {
 		return nil, err

@@ -106,6 +106,7 @@ Exit codes:
 const allEvents = -1
 
 func (t *tail) followTopic(cmd *cobra.Command, from *cli.From) error {
+	cli.KeepWaitingForBrokers(cmd)
 	topic, _, err := from.Open(cmd)
 	if err != nil {
 		return err
