@@ -64,6 +64,23 @@ var moreBugs = []bug{
 	{"backs-off-for-good", "consumer-freeze", slow, ""},
 }
 
+// explanations has what the output must say about a bug, so that a reader can name it.
+var explanations = map[string]string{
+	"acks-first":              "before the consumer was killed",
+	"trusts-failed-ack":       "although the consumer got an error or no response",
+	"not-idempotent":          "repeated its work",
+	"skips-redeliveries":      "accepted on a redelivery, after the consumer had been killed",
+	"accepts-rest-on-sigterm": "accepted during the shutdown, after SIGTERM",
+	"exits-on-failed-ack":     "an error or no response for an acknowledgement",
+	"exits-on-poison":         "received a poison record",
+	"rejects-poisoned-batch":  "in the same batch as a poison record",
+	"rejects-all":             "rejected 200 valid records",
+	"releases-all":            "on the last delivery attempt",
+	"ignores-failed-produce":  "for which it showed no finished work",
+	"stores-id-first":         "accepted on a redelivery",
+	"backs-off-for-good":      "stayed slow after the last fault",
+}
+
 func (b bug) try(t *testing.T, flags string) []result {
 	if strings.Contains(b.flags, "-output") {
 		flags += " --evidence-topic=results"
@@ -113,7 +130,8 @@ func TestPlantedBugs(t *testing.T) {
 				if b.check == "" {
 					passes(t, results)
 				}
-				if results[0].OK == (b.check == "") && results[0].has(b.check) {
+				isExplained := b.check == "" || results[0].explains(explanations[b.name])
+				if results[0].OK == (b.check == "") && results[0].has(b.check) && isExplained {
 					r.right.Add(1)
 				} else {
 					verdict.Logf("%+v", results[0])

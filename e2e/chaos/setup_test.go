@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -61,8 +62,20 @@ type result struct {
 	Scenario, Error, Repeat, Evidence string
 	Accepts, Releases, Rejects        int
 	Seconds                           float64
-	Checks                            []struct{ Status, What, Found string }
+	Checks                            []check
 	Scenarios                         []result
+}
+
+type check struct {
+	Status, What, Found, Cause string
+	Details                    []string
+}
+
+// explains reports whether the explanation of a failed check has a text.
+func (r result) explains(text string) bool {
+	return slices.ContainsFunc(r.Checks, func(c check) bool {
+		return c.Cause != "" && strings.Contains(c.Cause+" "+strings.Join(c.Details, " "), text)
+	})
 }
 
 // has reports whether a check begins with the text, written as "status: what: found".

@@ -69,6 +69,9 @@ func (r *scenarioReport) toJUnitSuite(strict bool) junitSuite {
 	for _, check := range r.Checks {
 		c := junitCase{Class: r.Name, Name: check.What}
 		message := string(check.Status) + ": " + check.Found
+		if check.Cause != "" {
+			message = check.Cause + " (" + message + ")"
+		}
 		if check.Fails(strict) {
 			c.Failure = &junitMessage{Message: message, Text: checks.String() + "\nTo repeat this test:\n  " + r.Repeat}
 			s.Failures++

@@ -4,6 +4,7 @@ package chaos
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"io"
 	"os"
@@ -15,6 +16,7 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/chaos/consumertest"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/view/render"
 	"github.com/ackproxy/ackproxy/internal/inspect/source"
+	"github.com/ackproxy/ackproxy/internal/util/english"
 )
 
 // printReport prints the result of a scenario. If a check failed, it also prints the story of a record that shows why.
@@ -43,9 +45,9 @@ func (c *testCommand) printReport(r *scenarioReport, heading bool) error {
 	}
 
 	outputMayExplain := r.Ended != "" || r.Rejects+r.Releases > 0
-	if outputMayExplain && r.Output != "" && !c.verbose {
+	if outputMayExplain && r.OutputBeforeStop != "" && !c.verbose {
 		fmt.Fprintln(w, "\nThe last output of the consumer:")
-		lines := slices.Collect(strings.Lines(r.Output))
+		lines := slices.Collect(strings.Lines(r.OutputBeforeStop))
 		for _, line := range lines[max(0, len(lines)-40):] {
 			fmt.Fprintf(w, "| %s\n", term.Visible(strings.ReplaceAll(strings.TrimRight(line, "\r\n"), "\t", "    ")))
 		}
@@ -64,8 +66,10 @@ func printChecks(w io.Writer, r *scenarioReport) {
 		faults = append(faults, fmt.Sprintf("%s %d", term.Visible(f.Rule), f.Struck))
 	}
 
-	fmt.Fprintf(w, "%d records, %d deliveries. Faults: %s.\n", r.Records, r.Deliveries, strings.Join(faults, ", "))
-	fmt.Fprintf(w, "%d accepts, %d releases, %d rejects.", r.Accepts, r.Releases, r.Rejects)
+	fmt.Fprintf(w, "%s, %s. Faults: %s.\n", english.Count(r.Records, "record"),
+		english.Count(r.Deliveries, "delivery"), strings.Join(faults, ", "))
+	fmt.Fprintf(w, "%s, %s, %s.", english.Count(r.Accepts, "accept"), english.Count(r.Releases, "release"),
+		english.Count(r.Rejects, "reject"))
 	if r.Effects {
 		fmt.Fprintf(w, " Evidence of work: %s.", r.Evidence)
 	}
@@ -75,12 +79,28 @@ func printChecks(w io.Writer, r *scenarioReport) {
 
 	fmt.Fprint(w, "\n\n")
 	for _, c := range r.Checks {
-		fmt.Fprintf(w, "%s  %s: %s\n", coloredStatus(w, c.Status), c.What, term.Visible(c.Found))
+		if c.Status != consumertest.Failed {
+			printCheck(w, c)
+		}
 	}
 
 	if r.hasUncheckedDuplicates() {
 		fmt.Fprintf(w, "note    %d processed again. This run allows that: --no-duplicates makes it a failure\n",
 			*r.Duplicates)
+	}
+
+	for _, c := range r.Checks {
+		if c.Status == consumertest.Failed {
+			fmt.Fprintf(w, "\n%s\n", term.Visible(c.Cause))
+			printCheck(w, c)
+		}
+	}
+}
+
+func printCheck(w io.Writer, c consumertest.Check) {
+	fmt.Fprintf(w, "%s  %s: %s\n", coloredStatus(w, c.Status), c.What, term.Visible(c.Found))
+	for _, detail := range c.Details {
+		fmt.Fprintf(w, "        %s\n", term.Visible(detail))
 	}
 }
 
@@ -132,12 +152,13 @@ func (r *scenarioReport) overallStatus() (overall consumertest.Status, explanati
 			if !r.OK {
 				status = consumertest.Failed
 			}
-			return status, r.Checks[i].What + ": " + r.Checks[i].Found
+			return status, cmp.Or(r.Checks[i].Cause, r.Checks[i].What+": "+r.Checks[i].Found)
 		}
 	}
 
 	// Without evidence, the check for losses would not have passed.
-	return consumertest.Passed, fmt.Sprintf("%d records: none lost, %d processed again", r.Records, *r.Duplicates)
+	return consumertest.Passed, fmt.Sprintf("%s: none lost, %d processed again",
+		english.Count(r.Records, "record"), *r.Duplicates)
 }
 
 // printFailedRecordStory prints the story of the first record that a failed check names.
@@ -158,7 +179,8 @@ func printFailedRecordStory(w io.Writer, r *consumertest.Result) error {
 			return nil
 		}
 
-		fmt.Fprintln(w)
+		fmt.Fprintf(w, "\nThe history of %s shows what the broker was told, and not whether the work was done:\n",
+			term.Visible(c.Place.String()))
 		return render.PrintStories(w, stories, false)
 	}
 

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/app/portrange"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
@@ -119,6 +120,7 @@ func (c *testCommand) run(args []string) error {
 	}
 
 	c.Warn = newWarningPrinter(c.cmd)
+	c.WatchBrokers = func(connection []kgo.Opt) []kgo.Opt { return cli.WatchBrokers(c.cmd, connection) }
 	c.Command = args[dash:]
 	if c.verbose {
 		c.Output = c.cmd.ErrOrStderr()

@@ -57,6 +57,8 @@ type testCluster struct {
 	warn           func(string)     // may be nil
 	producedAt     time.Time
 	outputStart    map[int32]kadm.ListedOffset // the initial end offsets of an evidence topic that already existed
+
+	watchBrokers func([]kgo.Opt) []kgo.Opt // may be nil
 }
 
 // setUpTopicsAndGroup creates the topics, and makes the group start with the first record.
@@ -69,6 +71,7 @@ func (t *testCluster) setUpTopicsAndGroup(ctx context.Context, o *Options, recor
 	t.batchSize = max(1, records/batches/o.Members)
 	if o.Upstream != nil {
 		t.upstream = *o.Upstream
+		t.watchBrokers = o.WatchBrokers
 		t.brokers = t.upstream.Client().Bootstrap
 	} else {
 		if err := t.startEmbeddedBroker(o); err != nil {
@@ -247,7 +250,11 @@ func (t *testCluster) produceRecords(ctx context.Context, entries []*recordState
 			}
 		}
 
-		if err := t.client.ProduceSync(ctx, records...).FirstErr(); err != nil {
+		// Only closing the client ends the wait for records that may have reached a broker.
+		keepOpen := context.AfterFunc(ctx, t.client.Close)
+		err := t.client.ProduceSync(ctx, records...).FirstErr()
+		keepOpen()
+		if err != nil {
 			return fmt.Errorf("producing: %w", err)
 		}
 		if !slices.EqualFunc(records, part, func(r *kgo.Record, e *recordState) bool {
@@ -425,6 +432,9 @@ func (t *testCluster) newClient(more ...kgo.Opt) (*kgo.Client, error) {
 	options, err := cluster.Options("ackproxy-chaos")
 	if err != nil {
 		return nil, err
+	}
+	if t.watchBrokers != nil {
+		options = t.watchBrokers(options)
 	}
 	return kgo.NewClient(append(options, more...)...)
 }

@@ -45,6 +45,9 @@ type consumerProcess struct {
 	lastKeyAt time.Time // when it last printed a key; zero before the first one, and after a freeze
 	busySince time.Time // its first delivery, its last acknowledgement, or the end of a freeze
 	resumedAt time.Time // the end of its last freeze
+	fetchedAt time.Time // its latest ShareFetch
+
+	signals []*injectedFault // the faults whose signal it got
 }
 
 var _ policy.LeaseObserver = (*member)(nil)
@@ -275,6 +278,9 @@ func (m *member) onShareRequest(r *policy.Request) *injectedFault {
 		p.fetching = true
 		t.tracker.restartStallTimer()
 	}
+	if r.Carrier == policy.ShareFetch {
+		p.fetchedAt = time.Now()
+	}
 	if len(r.Partitions) == 0 {
 		return nil
 	}
@@ -282,6 +288,12 @@ func (m *member) onShareRequest(r *policy.Request) *injectedFault {
 	m.samplePace(r)
 	if s := m.injectFaultIfDue(); s != nil && s.Do == chaos.Kill {
 		return s // the consumer was faster than the signal. Without this request, it is as if it had died just before
+	}
+
+	for i := range r.Partitions {
+		if r.Partitions[i].TopicID == t.cluster.topicID {
+			m.endHolds(&r.Partitions[i])
+		}
 	}
 	return nil
 }
@@ -319,6 +331,7 @@ func (m *member) Delivered(d *policy.Delivery) {
 		m.current.busySince = time.Now()
 	}
 
+	m.beginHolds(d)
 	m.injectEarlyIfConsumerIsFast(records)
 	m.countEventForNextFault(chaos.AfterDelivery)
 }
@@ -343,7 +356,15 @@ func (m *member) Observe(o *policy.Outcome) {
 	m.trial.mu.Lock()
 	defer m.trial.mu.Unlock()
 
-	if !accepted || !m.isCurrentProcessConn(o.Request.Conn) {
+	if !m.isCurrentProcessConn(o.Request.Conn) {
+		return
+	}
+	for i := range o.Decision.Partitions {
+		if d := &o.Decision.Partitions[i]; d.TopicID == s.topicID {
+			m.markFailedAcks(o, d)
+		}
+	}
+	if !accepted {
 		return
 	}
 

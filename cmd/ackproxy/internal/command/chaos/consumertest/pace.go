@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ackproxy/ackproxy/internal/util/english"
 	"github.com/ackproxy/ackproxy/internal/util/times"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/chaos"
@@ -131,11 +132,11 @@ func (t *trial) checkRecovery(ctx context.Context) Check {
 	what := fmt.Sprintf("all records are settled within %s after the last fault", within)
 	took := max(0, c.lastProgressAt.Sub(c.lastFaultAt))
 	switch {
-	case t.earlyEndReason != "" && !t.endedTooSlow:
-		return newCheck(Failed, what, t.earlyEndReason)
+	case t.earlyEnd != 0 && t.earlyEnd != endedTooSlow:
+		return newFailedCheck(what, t.earlyEndReason, t.causeOfEarlyEnd())
 	case c.lastFaultAt.IsZero():
 		return newCheck(NotChecked, what, "there was no fault")
-	case took <= within && !t.endedTooSlow:
+	case took <= within && t.earlyEnd != endedTooSlow:
 		return newCheck(Passed, what, "it took "+formatRoundedDuration(took))
 	}
 
@@ -155,12 +156,13 @@ func (t *trial) checkRecovery(ctx context.Context) Check {
 		backlog = time.Duration(records) * base.perRecord
 	}
 
-	found := fmt.Sprintf("it took %s, besides %s for the ordinary work on %d records",
-		formatRoundedDuration(max(0, took-backlog)), formatRoundedDuration(min(took, backlog)), records)
+	found := fmt.Sprintf("it took %s, besides %s for the ordinary work on %s",
+		formatRoundedDuration(max(0, took-backlog)), formatRoundedDuration(min(took, backlog)),
+		english.Count(records, "record"))
 	switch {
 	case !inTime():
-		return newCheck(Failed, what, found)
-	case t.endedTooSlow:
+		return newFailedCheck(what, found, causeOfSlowRecovery(records, took, backlog))
+	case t.earlyEnd == endedTooSlow:
 		return newCheck(NotChecked, what,
 			t.earlyEndReason+", as it does without faults. Use fewer records, or a longer expect.recovered")
 	}

@@ -37,6 +37,8 @@ type recordState struct {
 	lastDelivery  time.Time
 	ackSent       bool      // the consumer has sent an acknowledgement for it
 	settledAt     time.Time // when it was first confirmed or finished
+
+	holds []*hold // trial.mu guards them
 }
 
 func (s *recordState) isRejected() bool           { return s.finalAckType == policy.Reject }
@@ -60,6 +62,7 @@ type timings struct {
 	firstDeliveryAt time.Time
 	firstFaultAt    time.Time
 	lastFaultAt     time.Time
+	lastFault       string        // the name of its rule
 	maxStall        time.Duration // the longest time without progress
 	lockDuration    time.Duration // as the broker reports it
 }
@@ -109,14 +112,15 @@ func (t *recordTracker) currentTimings() timings {
 func (t *recordTracker) recordFault(f chaos.Fault) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.timings.recordFault(f.At)
+	t.timings.recordFault(f.Rule, f.At)
 }
 
-func (t *timings) recordFault(at time.Time) {
+func (t *timings) recordFault(name string, at time.Time) {
 	if t.firstFaultAt.IsZero() {
 		t.firstFaultAt = at
 	}
 	t.lastFaultAt = at
+	t.lastFault = name
 }
 
 // restartStallTimer keeps the time so far from counting against the consumer, because the test itself has held it up.
@@ -167,7 +171,7 @@ func (t *recordTracker) recordDelivery(d *policy.Delivery) int {
 				e.confirmed = false
 			}
 			if e.Poison {
-				t.timings.recordFault(time.Now())
+				t.timings.recordFault(poisonFault, time.Now())
 			}
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ackproxy/ackproxy/internal/util/english"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/chaos"
 )
@@ -29,6 +30,8 @@ type Result struct {
 	Ended      string        `json:"ended,omitempty"` // why the test ended before all records were settled
 	Audit      []byte        `json:"-"`               // the audit log
 	Output     string        `json:"-"`               // the end of the consumer's output
+	// OutputBeforeStop is the end of what the consumer had printed when the test stopped it.
+	OutputBeforeStop string `json:"-"`
 }
 
 // Status is the outcome of a check.
@@ -48,23 +51,26 @@ type Check struct {
 	What   string          `json:"what"`            // the expectation
 	Found  string          `json:"found"`           // what happened
 	Place  *RecordPosition `json:"place,omitempty"` // a record for which the check failed
+
+	Cause   string   `json:"cause,omitempty"`   // if Status is Failed: a sentence on what the consumer did wrong
+	Details []string `json:"details,omitempty"` // sentences on the circumstances
 }
 
 func newCheck(s Status, what, found string) Check {
 	return Check{OK: s == Passed, Status: s, What: what, Found: found}
 }
 
+func newFailedCheck(what, found string, c cause) Check {
+	return Check{Status: Failed, What: what, Found: found, Cause: c.sentence, Details: c.details}
+}
+
 // Fails reports whether the check fails the test.
 func (c Check) Fails(strict bool) bool { return c.Status == Failed || (strict && !c.OK) }
 
-func passedIf(ok bool) Status {
-	if ok {
-		return Passed
-	}
-	return Failed
-}
-
-const notSettled = "the test ended before all records were settled"
+const (
+	notSettled  = "the test ended before all records were settled"
+	poisonFault = "poison"
+)
 
 // buildResult compares what happened with the expectations of the scenario. Consumers and proxies have stopped.
 func (t *trial) buildResult(recovery Check) *Result {
@@ -77,6 +83,8 @@ func (t *trial) buildResult(recovery Check) *Result {
 		Faults:   append(t.faults.Counts(), t.schedule.counts...),
 		Ended:    t.earlyEndReason,
 		Output:   t.output.String(),
+
+		OutputBeforeStop: t.outputBeforeStop,
 	}
 
 	for _, m := range t.members {
@@ -89,7 +97,7 @@ func (t *trial) buildResult(recovery Check) *Result {
 
 	if t.cluster.Poison > 0 {
 		n := len(filterRecords(b.entries, func(e *recordState) bool { return e.Poison && e.deliveries > 0 }))
-		r.Faults = append(r.Faults, chaos.Count{Rule: "poison", Matched: n, Struck: n})
+		r.Faults = append(r.Faults, chaos.Count{Rule: poisonFault, Matched: n, Struck: n})
 	}
 
 	faults := checkFaultsInjected(r.Faults, t.schedule.underInjectedFault(), t.schedule.noEffect)
@@ -101,7 +109,8 @@ func (t *trial) buildResult(recovery Check) *Result {
 	r.Checks = append(r.Checks, t.schedule.checks...)
 	work := t.work
 	if t.evidenceErr != nil {
-		r.addCheck(Failed, "the evidence of work can be read", t.evidenceErr.Error())
+		r.Checks = append(r.Checks, newFailedCheck("the evidence of work can be read", t.evidenceErr.Error(),
+			cause{sentence: "The consumer's work cannot be checked, because its evidence cannot be read."}))
 		work = evidence{}
 	}
 
@@ -118,7 +127,7 @@ func (t *trial) buildResult(recovery Check) *Result {
 	}
 
 	r.checkRecords(b.nonPoisonRecords(), t.ids, work, expect, uncheckedReason)
-	r.checkMaxStall(t.timings, expect.Stall, t.cluster.addedLockDuration())
+	r.checkMaxStall(t.timings, expect.Stall, t.cluster.addedLockDuration(), t.causeOfStall())
 	r.OK = !slices.ContainsFunc(r.Checks, func(c Check) bool { return c.Fails(t.Strict) })
 	return r
 }
@@ -143,9 +152,11 @@ func checkFaultsInjected(faults []chaos.Count, missed, noEffect string) Check {
 	case noEffect != "":
 		return newCheck(NotChecked, what, noEffect)
 	case n == 0 && matched == 0:
-		return newCheck(Failed, what, "no rule matched any request of the consumer")
+		return newFailedCheck(what, "no rule matched any request of the consumer",
+			cause{sentence: "The consumer sent no request that this scenario is about, so the test proves nothing."})
 	case n == 0:
-		return newCheck(Failed, what, fmt.Sprintf("too few requests: no rule matched more than %d. %s", matched, hint))
+		return newFailedCheck(what, fmt.Sprintf("too few requests: no rule matched more than %d. %s", matched, hint),
+			cause{sentence: "The consumer finished before the first fault was due, so the test proves nothing."})
 	case missed != "":
 		return newCheck(NotChecked, what, fmt.Sprintf("too few requests for %s. %s", missed, hint))
 	case unmatched >= 0:
@@ -160,18 +171,22 @@ func checkFaultsInjected(faults []chaos.Count, missed, noEffect string) Check {
 
 // checkMaxStall checks the longest time without progress. addedLockDuration is the longer wait that the test itself has
 // caused.
-func (r *Result) checkMaxStall(c timings, limit, addedLock time.Duration) {
+func (r *Result) checkMaxStall(c timings, limit, addedLock time.Duration, why cause) {
 	what := fmt.Sprintf("no stall longer than %s", limit)
 	found := "the longest was " + formatRoundedDuration(c.maxStall)
 	ok := c.maxStall <= limit+addedLock
-	if r.Ended != "" && ok {
+	if !ok {
+		r.Checks = append(r.Checks, newFailedCheck(what, found, why))
+		return
+	}
+	if r.Ended != "" {
 		r.addCheck(NotChecked, what, notSettled)
 		return
 	}
-	if ok && c.maxStall > limit {
+	if c.maxStall > limit {
 		found += fmt.Sprintf(", with a lock that was %s longer for this slow consumer", addedLock)
 	}
-	r.addCheck(passedIf(ok), what, found)
+	r.addCheck(Passed, what, found)
 }
 
 // checkRecords checks what has become of the records that the consumer had to work on. uncheckedReason says why the
@@ -188,9 +203,10 @@ func (r *Result) checkRecords(
 		what := "no record is rejected or archived"
 		rejected := len(filterRecords(dropped, (*recordState).isRejected))
 		if expect.Rejected > 0 {
-			what = fmt.Sprintf("at most %d records are rejected or archived", expect.Rejected)
+			what = fmt.Sprintf("at most %s %s rejected or archived", english.Count(expect.Rejected, "record"),
+				english.OneOrMany(expect.Rejected, "is", "are"))
 		}
-		r.addCountLimitCheck(expect.Rejected, dropped, what,
+		r.addCountLimitCheck(expect.Rejected, dropped, causeOfDrops(dropped), what,
 			fmt.Sprintf("%d rejected, %d archived", rejected, len(dropped)-rejected),
 			fmt.Sprintf("of %d, by the broker's responses", len(all)), uncheckedReason)
 	}
@@ -201,7 +217,8 @@ func (r *Result) checkRecords(
 	}
 	if unclear := len(filterRecords(all, func(e *recordState) bool { return ids.records[e.ID] != 1 })); unclear > 0 {
 		uncheckedReason = cmp.Or(uncheckedReason,
-			fmt.Sprintf(`%d records share their key or have none: give each an "id"`, unclear))
+			fmt.Sprintf(`%s %s: give each an "id"`, english.Count(unclear, "record"),
+				english.OneOrMany(unclear, "shares its key or has none", "share their key or have none")))
 	}
 	if work.source == "" {
 		uncheckedReason = cmp.Or(uncheckedReason, "there is no evidence of work")
@@ -220,14 +237,15 @@ func (r *Result) checkRecords(
 func (r *Result) checkLosses(all []*recordState, work evidence, mayDrop bool, uncheckedReason string) {
 	lost := work.lostRecords(all, mayDrop)
 	if len(lost) > 0 && work.undercountReason != "" {
-		uncheckedReason = fmt.Sprintf("the keys of %d records are missing, but %s", len(lost), work.undercountReason)
+		uncheckedReason = fmt.Sprintf("%s, but %s", english.OneOrMany(len(lost), "the key of 1 record is missing",
+			fmt.Sprintf("the keys of %d records are missing", len(lost))), work.undercountReason)
 		lost = filterRecords(lost, (*recordState).isRejectedOrArchived)
 	}
 	if len(work.withCounts(work.usualMessageCounts).lostRecords(all, mayDrop)) > 0 {
 		uncheckedReason = cmp.Or(uncheckedReason, describeUnusualLine(work.unusualLine))
 	}
 
-	r.addCountLimitCheck(0, lost, "no record is lost",
+	r.addCountLimitCheck(0, lost, work.causeOfLosses(lost, all), "no record is lost",
 		fmt.Sprintf("%d lost", len(lost)), work.describeBasis(all), cmp.Or(uncheckedReason, work.overcountReason))
 	if len(lost) > 0 {
 		r.Checks[len(r.Checks)-1].Found += work.hint
@@ -240,7 +258,7 @@ func (r *Result) checkDuplicates(all []*recordState, ids idSet, work evidence, l
 	if len(work.reprocessedRecords(all, ids)) > limit {
 		uncheckedReason = cmp.Or(uncheckedReason, describeUnusualLine(work.unusualLine))
 	}
-	r.addCountLimitCheck(limit, again, fmt.Sprintf("at most %d duplicates", limit),
+	r.addCountLimitCheck(limit, again, causeOfDuplicates(again), "at most "+english.Count(limit, "duplicate"),
 		fmt.Sprintf("%d processed again", len(again)), work.describeBasis(all),
 		cmp.Or(uncheckedReason, work.undercountReason))
 }
@@ -294,13 +312,19 @@ func (w evidence) reprocessedRecords(all []*recordState, ids idSet) (again []*re
 
 // addCountLimitCheck adds a check that limits the number of some records. basis says what was looked at.
 // uncheckedReason says why there may be more of them; it may be empty.
-func (r *Result) addCountLimitCheck(limit int, records []*recordState, what, found, basis, uncheckedReason string) {
+func (r *Result) addCountLimitCheck(
+	limit int,
+	records []*recordState,
+	why cause,
+	what, found, basis, uncheckedReason string,
+) {
 	switch {
 	case len(records) > limit:
 		first := records[0]
-		r.addCheck(Failed, what,
-			fmt.Sprintf("%s, the first is %.80s at %s", found, cmp.Or(first.ID, "the record"), first.position))
-		r.Checks[len(r.Checks)-1].Place = &first.position
+		check := newFailedCheck(what,
+			fmt.Sprintf("%s, the first is %.80s at %s", found, cmp.Or(first.ID, "the record"), first.position), why)
+		check.Place = &first.position
+		r.Checks = append(r.Checks, check)
 	case uncheckedReason != "":
 		r.addCheck(NotChecked, what, uncheckedReason)
 	default:

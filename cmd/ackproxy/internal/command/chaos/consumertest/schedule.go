@@ -183,11 +183,12 @@ func (m *member) injectFaultIfDue() *injectedFault {
 	}
 
 	m.fault = injected
+	p.signals = append(p.signals, injected)
 	for id := range p.memberIDs {
 		m.faultsByMemberID[id] = injected
 	}
 
-	t.tracker.recordFault(chaos.Fault{At: time.Now()})
+	t.tracker.recordFault(chaos.Fault{Rule: injected.Name, At: time.Now()})
 	t.tracker.restartStallTimer()
 	m.injected <- injected // before the signal, so that the end of the process is expected
 	t.sendFaultSignal(injected)
@@ -255,18 +256,17 @@ func (m *member) finishFault(ctx context.Context, p *consumerProcess, s *injecte
 		p.resume()
 		m.fault = nil
 	case chaos.Terminate:
-		status := Failed
-		found := "it had to be killed"
+		what := fmt.Sprintf("the consumer stops within %s after SIGTERM", s.Grace)
+		check := newFailedCheck(what, "it had to be killed",
+			cause{sentence: fmt.Sprintf("The consumer was still running %s after SIGTERM.", s.Grace)})
 		if p.awaitStopOrKill(ctx, wholeCommand, s.Grace) {
-			status, found = Passed, "it took "+formatRoundedDuration(time.Since(began))
+			check = newCheck(Passed, what, "it took "+formatRoundedDuration(time.Since(began)))
 		} else if ctx.Err() != nil {
-			status = NotChecked
-			found = "the test ended first"
+			check = newCheck(NotChecked, what, "the test ended first")
 		}
 		t.mu.Lock()
 		defer t.mu.Unlock()
-		t.schedule.recordStopCheck(
-			newCheck(status, fmt.Sprintf("the consumer stops within %s after SIGTERM", s.Grace), found))
+		t.schedule.recordStopCheck(check)
 	}
 }
 

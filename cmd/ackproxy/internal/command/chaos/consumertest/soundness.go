@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ackproxy/ackproxy/internal/util/english"
 	"github.com/ackproxy/ackproxy/internal/util/times"
 )
 
@@ -82,8 +83,9 @@ func deliveriesByID(all []*recordState) map[string]int {
 
 func (w evidence) describeExcess(excess, all []*recordState) string {
 	id := excess[0].ID
-	return fmt.Sprintf("%s names %d records more often than they were delivered (%.80s: %d to %d), so it does not show work. Name each record once, after the work, or select those lines with --evidence-pattern",
-		w.source, len(excess), id, w.counts[id], deliveriesByID(all)[id])
+	return fmt.Sprintf("%s names %s more often than %s delivered (%.80s: %d to %d), so it does not show work. Name each record once, after the work, or select those lines with --evidence-pattern",
+		w.source, english.Count(len(excess), "record"), english.OneOrMany(len(excess), "it was", "they were"),
+		id, w.counts[id], deliveriesByID(all)[id])
 }
 
 // applyBaselineWording sets apart the lines that may report something else than work, such as "skipped" or "failed".
@@ -166,8 +168,9 @@ func (t *trial) explainBaselineMissingKeys(missing []*recordState) string {
 		return ""
 	}
 
-	return fmt.Sprintf("%d are missing without faults too, such as %.80s. Either the consumer loses them, or a logger drops lines, or one line has several keys. "+
-		"Print the bare key of each record, or use --evidence-command or --evidence-topic", len(missing), missing[0].ID)
+	return fmt.Sprintf("%d %s missing without faults too, such as %.80s. Either the consumer loses them, or a logger drops lines, or one line has several keys. "+
+		"Print the bare key of each record, or use --evidence-command or --evidence-topic",
+		len(missing), english.OneOrMany(len(missing), "is", "are"), missing[0].ID)
 }
 
 // wereKeysBufferedUntilStop reports whether a record was first named after the consumer was told to stop.

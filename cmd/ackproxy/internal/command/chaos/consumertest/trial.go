@@ -12,10 +12,13 @@ import (
 	"sync"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/app/portrange"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
 	"github.com/ackproxy/ackproxy/codec"
 	"github.com/ackproxy/ackproxy/internal/util/contexts"
+	"github.com/ackproxy/ackproxy/internal/util/english"
 	"github.com/ackproxy/ackproxy/internal/util/times"
 	"github.com/ackproxy/ackproxy/policy/chaos"
 )
@@ -40,6 +43,8 @@ type Options struct {
 	FixedLock       bool             // keep the lock of the scenario, even if the consumer is too slow for it
 	Ports           portrange.Range
 	Baselines       Baselines // shared by all tests of one consumer; may be nil
+	// WatchBrokers extends the options of the test's own client of Upstream. It may be nil.
+	WatchBrokers func([]kgo.Opt) []kgo.Opt
 }
 
 const (
@@ -60,14 +65,16 @@ type trial struct {
 	faults         *chaos.Policy
 	members        []*member
 	timings        timings   // at the end of the test, before the consumer was stopped
-	earlyEndReason string    // why the test ended before all records were settled
-	endedTooSlow   bool      // it ended because the consumer had become much slower
+	earlyEnd       earlyEnd  // why the test ended before all records were settled; 0 if it did not
+	earlyEndReason string    // the same in words
 	stoppedAt      time.Time // when the consumer was told to stop at the end
 	work           evidence
 	evidenceErr    error // why there is no evidence
 
 	outputMu sync.Mutex
 	output   outputTail
+	// outputBeforeStop lacks what the consumer prints when the test stops it, such as the stack traces of a shutdown.
+	outputBeforeStop string
 
 	mu             sync.Mutex // taken before recordTracker.mu
 	schedule       faultSchedule
@@ -142,8 +149,8 @@ func (t *trial) startBrokersAndProxies(ctx context.Context) (err error) {
 	if t.EvidenceCommand != "" {
 		// it may fail until the consumer has created its tables
 		if old, _ := t.collectEvidence(ctx); len(old.counts) > 0 {
-			return fmt.Errorf("the evidence command prints %d keys before the consumer has started, which would hide losses: remove them with --setup-command",
-				len(old.counts))
+			return fmt.Errorf("the evidence command prints %s before the consumer has started, which would hide losses: remove the old evidence with --setup-command",
+				english.Count(len(old.counts), "key"))
 		}
 	}
 
@@ -223,6 +230,9 @@ func (t *trial) runMembers(ctx context.Context) error {
 	}
 
 	t.stoppedAt = time.Now()
+	t.outputMu.Lock()
+	defer t.outputMu.Unlock()
+	t.outputBeforeStop = t.output.String()
 	return err
 }
 
@@ -244,13 +254,13 @@ func (t *trial) waitUntilSettledOrOverdue(ctx context.Context, stopped <-chan er
 		case settled && (!faulted || gone):
 			return nil
 		case gone:
-			t.earlyEndReason = (<-stopped).Error()
+			t.earlyEnd, t.earlyEndReason = endedByExit, (<-stopped).Error()
 		case t.cluster.producedAt.IsZero() && starting == 0: // only now, or the first member could take all records
 			if err := t.cluster.produceRecords(ctx, t.tracker.entries); err != nil {
 				return err
 			}
 		default:
-			t.earlyEndReason = t.timeoutReason(starting)
+			t.earlyEnd, t.earlyEndReason = t.timeoutReason(starting)
 		}
 	}
 
@@ -272,8 +282,8 @@ func (t *trial) memberStates() (faulted bool, starting time.Duration) {
 	return faulted, starting
 }
 
-// timeoutReason says what has taken too long, or returns "".
-func (t *trial) timeoutReason(starting time.Duration) string {
+// timeoutReason says what has taken too long, or returns 0 and "".
+func (t *trial) timeoutReason(starting time.Duration) (earlyEnd, string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 
@@ -287,19 +297,18 @@ func (t *trial) timeoutReason(starting time.Duration) string {
 		if t.otherGroup != "" {
 			reason += ", but it has joined the group " + t.otherGroup
 		}
-		return reason
+		return endedWithoutFetch, reason
 	case c.lastProgressAt.IsZero():
 	case time.Since(c.lastProgressAt) > expect.Stall+t.cluster.addedLockDuration():
-		return fmt.Sprintf("the consumer settled nothing for %s", expect.Stall)
+		return endedByStall, fmt.Sprintf("the consumer settled nothing for %s", expect.Stall)
 	case c.lastFaultAt.IsZero():
 	case time.Since(times.Later(c.lastFaultAt, c.lastProgressAt)) > expect.Recovered+t.cluster.addedLockDuration():
-		return fmt.Sprintf("some records are not settled %s after the last fault", expect.Recovered)
+		return endedByStall, fmt.Sprintf("some records are not settled %s after the last fault", expect.Recovered)
 	case t.isTooSlowSinceFaults(c):
-		t.endedTooSlow = true
-		return "the consumer has become much slower than it was before the faults"
+		return endedTooSlow, "the consumer has become much slower than it was before the faults"
 	}
 
-	return ""
+	return 0, ""
 }
 
 // expectationsAdjustedForLock returns the expectations. If the user's brokers lock records for longer than the scenario
