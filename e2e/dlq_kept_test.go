@@ -22,7 +22,7 @@ func TestPayloadIsKept(t *testing.T) {
 			f.create(f.dlq, queueAllowed+"=true")
 			f.start("")
 			f.keeps(randomRecord(10), 2, queueTopic+"="+f.dlq)
-			f.redrive("", 0, " 1 replayed", "1 duplicates")
+			f.redrive("", 0, " 1 replayed", "1 duplicate:")
 		},
 		"queue-too-small": func(f *dlqFixture) {
 			f.create(f.dlq+"-broker", queueAllowed+"=true")

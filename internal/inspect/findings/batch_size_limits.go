@@ -15,6 +15,10 @@ import (
 
 // This file chooses the batch size limit that makes batches fit the lock.
 
+// SmallBatchCaveat follows advice to limit the batch size. Quarkus waits up to 30 s after each batch, however small.
+// Nothing that a proxy sees identifies the framework, so every reader gets the caveat.
+const SmallBatchCaveat = "With Quarkus, first set retry-max-wait=1 on the channel, or small batches starve it."
+
 // distinctBatchSizeRatio is the ratio from which on two batches differ clearly in size.
 const distinctBatchSizeRatio = 3
 
@@ -97,7 +101,7 @@ func suggestBatchSizeLimit(v *ledger.View, t *ledger.Topic, f *Finding, records 
 	if r.fitLock {
 		effect = "give each member only what it finishes in half a lock, without a deploy. Hold times grow with the batch size, so smaller batches help."
 	}
-	suggestFetchRules(v, f, effect, r)
+	suggestFetchRules(v, f, effect+" "+SmallBatchCaveat, r)
 }
 
 func isFromPrefetchingClient(b *ledger.LateBatch) bool {

@@ -73,8 +73,8 @@ func (w *wait) end(madeProgress bool) {
 	}
 }
 
-// New returns a Watch. It calls warn once for each outage, and giveUp at most once. Neither may use the Watch. The caller
-// must call Stop.
+// New returns a Watch. It calls warn once for each outage, and giveUp at most once. Neither may use the Watch. The
+// caller must call Stop.
 func New(limits Limits, warn func(string), giveUp func(error)) *Watch {
 	return &Watch{limits: limits, warn: warn, giveUp: giveUp, brokers: map[string]*wait{}}
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/ackproxy/ackproxy/internal/util/english"
 	"github.com/ackproxy/ackproxy/internal/util/ranges"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/dlq/letter"
@@ -52,7 +53,8 @@ func (r *redriver) replayFromSource(ctx context.Context) error {
 	err = reader.replayReferences(ctx)
 	reader.reportAbsentRanges()
 	if unnamed := reader.newerRecords - maxNamedNewerRecords; unnamed > 0 {
-		r.warnOnce(fmt.Sprintf("%d more records are newer than their failure", unnamed))
+		r.warnOnce(fmt.Sprintf("%s %s", english.Count(unnamed, "more record"),
+			english.OneOrMany(unnamed, "is newer than its failure", "are newer than their failure")))
 	}
 	if err != nil {
 		return err

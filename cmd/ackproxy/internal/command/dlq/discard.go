@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
+	"github.com/ackproxy/ackproxy/internal/util/english"
 	"github.com/ackproxy/ackproxy/policy/dlq/redrive"
 )
 
@@ -80,7 +81,7 @@ Exit codes:
 		o.User = cli.LookUpUser(cmd.Context(), nil)
 		o.Client = withQuotaWarning(cmd, location.opts)
 		if o.Reread != "" {
-			if err := requireSourceCluster(cmd.Context(), location); err != nil {
+			if err := requireSourceCluster(cmd, location); err != nil {
 				return err
 			}
 		}
@@ -147,7 +148,7 @@ func printDiscardResult(out io.Writer, result redrive.DiscardResult, named []red
 	if result.DryRun {
 		verb = "would be discarded"
 	}
-	fmt.Fprintf(out, "%s: %d records read, %d %s\n", result.Topic, result.Read, result.Discarded, verb)
+	fmt.Fprintf(out, "%s: %s read, %d %s\n", result.Topic, english.Count(result.Read, "record"), result.Discarded, verb)
 	for _, discard := range named {
 		fmt.Fprintf(out, "  %s for group %s\n",
 			formatSourceRecord(discard.Topic, discard.Partition, discard.Offset), visibleOrDash(discard.DiscardedFor))
@@ -155,5 +156,7 @@ func printDiscardResult(out io.Writer, result redrive.DiscardResult, named []red
 	printCountIfPositive(out, result.Discarded-int64(len(named)), "more "+verb)
 	printCountIfPositive(out, result.Filtered, "not chosen by the filter")
 	printCountIfPositive(out, result.Duplicates, "already covered by a discard of the same record and group")
-	printCountIfPositive(out, result.Unreadable, "skipped: not dead letters, or written by a newer ackproxy")
+	printCountIfPositive(out, result.Unreadable,
+		"skipped: "+english.OneOrMany(result.Unreadable, "not a dead letter", "not dead letters")+
+			", or written by a newer ackproxy")
 }

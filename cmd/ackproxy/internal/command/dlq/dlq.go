@@ -84,6 +84,14 @@ type dlqLocation struct {
 }
 
 func (f *dlqFlags) resolveLocation(cmd *cobra.Command) (dlqLocation, error) {
+	location, err := f.findLocation(cmd)
+	if err == nil {
+		location.opts = cli.WatchBrokers(cmd, location.opts)
+	}
+	return location, err
+}
+
+func (f *dlqFlags) findLocation(cmd *cobra.Command) (dlqLocation, error) {
 	if len(f.bootstrap) > 0 {
 		if cli.NamesCluster(cmd) || f.policy != "" || f.cluster != "" {
 			return dlqLocation{},
@@ -336,7 +344,11 @@ var remedies = []struct {
 
 // exitErrorWithAdvice turns an error into one that says how to continue, or what to do about it.
 func exitErrorWithAdvice(cmd *cobra.Command, err error, resumeHint string) error {
-	if errors.Is(err, context.Canceled) {
+	isCommitUnknown := errors.Is(err, redrive.ErrCommitUnknown)
+	if cause := cli.GaveUpOnBrokers(cmd); cause != nil && !isCommitUnknown {
+		return cli.Failed(fmt.Errorf("%w%s", cause, resumeHint))
+	}
+	if errors.Is(err, context.Canceled) && !isCommitUnknown {
 		return cli.Failed(errors.New("interrupted" + resumeHint))
 	}
 	if errors.Is(err, kerr.UnknownTopicOrPartition) {

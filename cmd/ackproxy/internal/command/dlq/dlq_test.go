@@ -21,6 +21,11 @@ import (
 // withLetters starts a broker with n dead letters from the topic orders, and returns its address.
 func withLetters(t *testing.T, n int) string {
 	t.Helper()
+	return brokerWithLetters(t, n).ListenAddrs()[0]
+}
+
+func brokerWithLetters(t *testing.T, n int) *kfake.Cluster {
+	t.Helper()
 	k := testkit.Broker(t, kfake.SeedTopics(1, "orders", "dlq.orders"))
 	cl, err := kgo.NewClient(kgo.SeedBrokers(k.ListenAddrs()...))
 	if err != nil {
@@ -50,7 +55,7 @@ func withLetters(t *testing.T, n int) string {
 		}
 	}
 
-	return k.ListenAddrs()[0]
+	return k
 }
 
 func TestDLQInspect(t *testing.T) {
@@ -236,11 +241,11 @@ func TestDLQRedriveLeft(t *testing.T) {
 		}
 	}
 
-	const left = "\n  1 skipped: their topic is missing\n"
+	const left = "\n  1 skipped: its topic is missing\n"
 	redrive(1, "dlq.orders: 3 records read, 2 would be replayed (2 to orders)"+left,
-		"ackproxy: 1 dead letters of dlq.orders were skipped", "--dry-run")
+		"ackproxy: 1 dead letter of dlq.orders was skipped", "--dry-run")
 	redrive(1, "dlq.orders: 3 records read, 2 replayed (2 to orders)"+left,
-		"ackproxy: 1 dead letters of dlq.orders were skipped")
+		"ackproxy: 1 dead letter of dlq.orders was skipped")
 	redrive(0, "dlq.orders: 0 records read, 0 replayed\n", "")
 	redrive(2, "", "ackproxy: --topic: a run reads one topic", "--topic", "dlq.other")
 	redrive(0, "dlq.orders: 3 records read, 0 replayed\n", "warning: the filters match none", "--filter", "key=a,b")

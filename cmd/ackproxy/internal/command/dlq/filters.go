@@ -7,6 +7,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/suggest"
+	"github.com/ackproxy/ackproxy/internal/util/english"
 	"github.com/ackproxy/ackproxy/policy/dlq/redrive"
 )
 
@@ -87,6 +88,6 @@ func (i *inspection) printRowCommands(out io.Writer, rows []redrive.Row) {
 	}
 
 	if more := len(rows) - maxCommands; more > 0 {
-		fmt.Fprintf(out, "-o json has the filters of the other %d rows.\n", more)
+		fmt.Fprintf(out, "-o json has the filters of the remaining %s.\n", english.Count(more, "row"))
 	}
 }

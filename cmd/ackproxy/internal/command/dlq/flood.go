@@ -10,6 +10,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/suggest"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config/ruleedit"
+	"github.com/ackproxy/ackproxy/internal/inspect/findings"
 	"github.com/ackproxy/ackproxy/policy/dlq/redrive"
 )
 
@@ -33,6 +34,7 @@ func warnOfReplayBacklog(cmd *cobra.Command, r redrive.Result) {
 	cmd.PrintErrf("warning: these %d records are replayed as a backlog. If a batch of them outlasts the lock, its records run twice.\n",
 		r.Redriven)
 	cmd.PrintErrln("First add this rule, and keep it until the backlog is gone. For bulk work, write max_records: N in place of fit_lock: true.")
+	cmd.PrintErrln(findings.SmallBatchCaveat)
 
 	if !suggest.ViaKubectl() {
 		cmd.PrintErrln("The proxies need a rules file. Unless they run on this machine, add --configmap NAMESPACE/NAME or --rules FILE.")

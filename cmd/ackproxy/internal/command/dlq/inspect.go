@@ -20,6 +20,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
+	"github.com/ackproxy/ackproxy/internal/util/english"
 	"github.com/ackproxy/ackproxy/policy/dlq"
 	"github.com/ackproxy/ackproxy/policy/dlq/redrive"
 )
@@ -34,7 +35,8 @@ with <*> for numbers and ids. Below the table is the command that selects each r
 print each dead letter with its own message. Only "dlq show" prints keys and values.
 Dead letters that Kafka (KIP-1191), Spring Kafka or Kafka Connect wrote are counted too.
 REPLAYED counts dead letters whose record a redrive has replayed, and names the topics. ACCEPTED
-counts dead letters whose group accepted the record later, and DISCARDED counts discards.
+counts dead letters whose group accepted the record later, and DISCARDED counts discards. On a
+terminal, these counts and the message are below each row. Piped output has a column for each.
 
 With -c, inspect also reads the policy's spool, if it is on this machine. The spool has dead
 letters that could not be written yet, and some marked "refused", which no topic accepts. This works
@@ -351,8 +353,9 @@ func (i *inspection) printSummary(readAll bool) error {
 		for _, r := range rows {
 			if r.AcceptedLate > 0 {
 				fmt.Fprintf(out,
-					"%d of group %s in %s were finished and accepted late, after their lock. A redrive runs that work again; --letters marks them.\n",
-					r.AcceptedLate, visibleOrDash(r.Group), term.Visible(r.DLQ))
+					"%d of group %s in %s %s finished and accepted late, after their lock. A redrive runs that work again; --letters marks them.\n",
+					r.AcceptedLate, visibleOrDash(r.Group), term.Visible(r.DLQ),
+					english.OneOrMany(r.AcceptedLate, "was", "were"))
 			}
 		}
 		i.printRowCommands(out, rows)
@@ -363,12 +366,18 @@ func (i *inspection) printSummary(readAll bool) error {
 	}
 
 	if n := i.summary.Others; n > 0 {
-		fmt.Fprintf(out, "%d records are not dead letters\n", n)
+		fmt.Fprintf(out, "%s %s\n", english.Count(n, "record"),
+			english.OneOrMany(n, "is not a dead letter", "are not dead letters"))
 	}
 	return nil
 }
 
 func (i *inspection) printTable(out io.Writer, rows []redrive.Row) {
+	if term.IsTerminal(out) {
+		i.printNarrowTable(out, rows)
+		return
+	}
+
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(w,
 		"DEAD-LETTER TOPIC\tWHERE\tFROM\tGROUP\tREASON\tPAYLOAD\tLETTERS\tIDS\tBYTES\tHOPS\tOLDEST\tNEWEST\tACCEPTED\tDISCARDED\tREPLAYED\tMESSAGE")

@@ -13,6 +13,7 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/suggest"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
+	"github.com/ackproxy/ackproxy/internal/util/english"
 	"github.com/ackproxy/ackproxy/policy/dlq/redrive"
 )
 
@@ -22,6 +23,11 @@ func printCountIfPositive(out io.Writer, count int64, meaning string) {
 	if count > 0 {
 		fmt.Fprintf(out, "  %d %s\n", count, meaning)
 	}
+}
+
+// printNounCountIfPositive is for a meaning that has a singular and a plural.
+func printNounCountIfPositive(out io.Writer, count int64, one, many string) {
+	printCountIfPositive(out, count, english.OneOrMany(count, one, many))
 }
 
 func printRedriveResult(cmd *cobra.Command, r redrive.Result) {
@@ -36,24 +42,30 @@ func printRedriveResult(cmd *cobra.Command, r redrive.Result) {
 		targets = append(targets, fmt.Sprintf("%d to %s", r.To[topic], topic))
 	}
 
-	fmt.Fprintf(out, "%s: %d records read, %d %s", cmp.Or(r.Topic, "the list"), r.Read, r.Redriven, verb)
+	fmt.Fprintf(out, "%s: %s read, %d %s",
+		cmp.Or(r.Topic, "the list"), english.Count(r.Read, "record"), r.Redriven, verb)
 	if len(targets) > 0 {
 		fmt.Fprintf(out, " (%s)", strings.Join(targets, ", "))
 	}
 
 	fmt.Fprintln(out)
 
-	printCountIfPositive(out, r.AcceptedLate,
+	printNounCountIfPositive(out, r.AcceptedLate,
+		"of these was finished and accepted late, after its lock: that work runs again",
 		"of these were finished and accepted late, after their lock: that work runs again")
 	printCountIfPositive(out, r.Filtered, "not chosen by the filter")
 	printSkipped(out, r)
-	printCountIfPositive(out, r.Duplicates, "duplicates: their record is replayed only once")
-	printCountIfPositive(out, r.Accepted, "not needed: their group accepted the record later")
-	printCountIfPositive(out, r.Discarded, "discarded (--include discarded replays them)")
-	printCountIfPositive(out, r.NoRecord,
+	printNounCountIfPositive(out, r.Duplicates, "duplicate: its record is replayed only once",
+		"duplicates: their record is replayed only once")
+	printNounCountIfPositive(out, r.Accepted, "not needed: its group accepted the record later",
+		"not needed: their group accepted the record later")
+	printNounCountIfPositive(out, r.Discarded, "discarded (--include discarded replays it)",
+		"discarded (--include discarded replays them)")
+	printNounCountIfPositive(out, r.NoRecord,
+		"offset without a record: a transaction marker, or an aborted or compacted record",
 		"offsets without a record: transaction markers, or aborted or compacted records")
 	printCountIfPositive(out, r.KnownExpired, "expired, as an earlier run has reported")
-	printCountIfPositive(out, r.Skipped.NoLetter, "skipped: not dead letters")
+	printNounCountIfPositive(out, r.Skipped.NoLetter, "skipped: not a dead letter", "skipped: not dead letters")
 
 	if r.Topic != "" && r.Read == 0 && r.Younger == 0 {
 		fmt.Fprintln(out, "  the topic has no unread dead letters (a redrive skips any that an earlier run has read)")
@@ -80,22 +92,30 @@ func printSkipped(out io.Writer, r redrive.Result) {
 	if r.Topic == "" {
 		printCountIfPositive(out, skipped.NoPayload, "skipped: not in the topic that --reread names")
 	} else {
-		printCountIfPositive(out, skipped.NoPayload,
+		printNounCountIfPositive(out, skipped.NoPayload,
+			"skipped: without payload (a redrive needs --reread TOPIC for it)",
 			"skipped: without payload (a redrive needs --reread TOPIC for them)")
 	}
 
-	printCountIfPositive(out, skipped.NoTopic, "skipped: their topic is missing")
-	printCountIfPositive(out, skipped.Refused, "skipped: their topic refuses them (too large, or without a key)")
-	printCountIfPositive(out, skipped.Superseded,
+	printNounCountIfPositive(out, skipped.NoTopic, "skipped: its topic is missing", "skipped: their topic is missing")
+	printNounCountIfPositive(out, skipped.Refused, "skipped: its topic refuses it (too large, or without a key)",
+		"skipped: their topic refuses them (too large, or without a key)")
+	printNounCountIfPositive(out, skipped.Superseded,
+		"skipped: its topic is compacted, and its key has a newer value or was deleted (--overwrite replays it)",
 		"skipped: their topic is compacted, and their key has a newer value or was deleted (--overwrite replays them)")
 	printCountIfPositive(out, skipped.Newer, "skipped: written by a newer ackproxy")
-	printCountIfPositive(out, skipped.Expired, "skipped: expired, so the source topic no longer has them")
-	printCountIfPositive(out, skipped.Recreated,
+	printNounCountIfPositive(out, skipped.Expired, "skipped: expired, so the source topic no longer has it",
+		"skipped: expired, so the source topic no longer has them")
+	printNounCountIfPositive(out, skipped.Recreated,
+		"skipped: the source topic was recreated or truncated after it failed",
 		"skipped: the source topic was recreated or truncated after they failed")
-	printCountIfPositive(out, skipped.Timestamp,
+	printNounCountIfPositive(out, skipped.Timestamp,
+		"skipped: its timestamp suggests that the source topic was recreated "+
+			"(if a producer's clock is ahead instead, --ignore-timestamps replays it)",
 		"skipped: their timestamps suggest that the source topic was recreated "+
 			"(if a producer's clock is ahead instead, --ignore-timestamps replays them)")
-	printCountIfPositive(out, skipped.Uncertain, "skipped: it is uncertain whether they were lost")
+	printNounCountIfPositive(out, skipped.Uncertain, "skipped: it is uncertain whether it was lost",
+		"skipped: it is uncertain whether they were lost")
 }
 
 // printRetryCommands prints the commands that replay what the run has skipped for lack of a flag.
@@ -164,6 +184,7 @@ func (p *skipPrinter) printOrCount(id string, err error) {
 
 func (p *skipPrinter) printUnnamedCount() {
 	if p.unnamed > 0 {
-		fmt.Fprintf(p.out, "%d more skipped records or ranges are not named\n", p.unnamed)
+		fmt.Fprintf(p.out, "%d more skipped %s not named\n", p.unnamed,
+			english.OneOrMany(p.unnamed, "record or range is", "records or ranges are"))
 	}
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
+	"github.com/ackproxy/ackproxy/internal/util/english"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/dlq/letter"
 	"github.com/ackproxy/ackproxy/policy/dlq/redrive"
@@ -195,7 +196,7 @@ func formatBytes(data []byte) string {
 	shown := data[:min(len(data), maxShownBytes)]
 	rest := ""
 	if len(shown) < len(data) {
-		rest = fmt.Sprintf(" (%d more bytes: use -o json)", len(data)-len(shown))
+		rest = fmt.Sprintf(" (%s: use -o json)", english.Count(len(data)-len(shown), "more byte"))
 	}
 
 	isBinary := func(r rune) bool { return unicode.IsControl(r) && !strings.ContainsRune("\t\n\r\a\x1b", r) }
@@ -215,7 +216,10 @@ func formatBytes(data []byte) string {
 func (i *inspection) printShowSummary(readAll bool) {
 	switch {
 	case i.matched > i.shown && len(i.deferred) > 0:
-		i.cmd.PrintErrf("These are %d of the matching dead letters, open ones first. --limit 0 prints all.\n", i.shown)
+		i.cmd.PrintErrf("%s %d of the matching dead letters, open ones first. --limit 0 prints all.\n",
+			english.OneOrMany(i.shown, "This is", "These are"), i.shown)
+	case i.matched > i.shown && i.shown == 1:
+		i.cmd.PrintErrln("This is the first matching dead letter. --limit 0 prints all.")
 	case i.matched > i.shown:
 		i.cmd.PrintErrf("These are the first %d matching dead letters. --limit 0 prints all.\n", i.shown)
 	case i.shown > 0 || !readAll:

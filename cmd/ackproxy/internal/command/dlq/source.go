@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -35,14 +36,14 @@ func sourceClusterIfSeparate(c config.Config, parsed *dlq.Config, deadLetters dl
 
 // requireSourceCluster refuses --reread unless the records are in the cluster of the dead letters. Another cluster may
 // have a topic of the same name with other records.
-func requireSourceCluster(ctx context.Context, location dlqLocation) error {
+func requireSourceCluster(cmd *cobra.Command, location dlqLocation) error {
 	if location.source == nil {
 		return nil
 	}
 	const remedy = `list the records with "report --records lost -o json", and replay them with --records, ` +
 		"with --bootstrap-server or --command-config for their own cluster in place of -c"
 
-	deadLetterID, err := fetchClusterID(ctx, location.opts)
+	deadLetterID, err := fetchClusterID(cmd.Context(), location.opts)
 	if err != nil {
 		return cli.Failed(err)
 	}
@@ -50,7 +51,7 @@ func requireSourceCluster(ctx context.Context, location dlqLocation) error {
 	var sourceID string
 	opts, err := location.source.Options("ackproxy-reader")
 	if err == nil {
-		sourceID, err = fetchClusterID(ctx, opts)
+		sourceID, err = fetchClusterID(cmd.Context(), cli.WatchBrokers(cmd, opts))
 	}
 	switch {
 	case err != nil:
