@@ -66,8 +66,8 @@ func (o *options) addForceFlag(cmd *cobra.Command) {
 }
 
 // commandForSameTarget returns another command for the same file and the same proxies.
-func commandForSameTarget(cmd *cobra.Command, command, arguments []string) string {
-	flags := cli.ConnectionFlags(cmd, "pod", "rules", "configmap", "context", "admin", "from", "config")
+func commandForSameTarget(cmd *cobra.Command, command, arguments []string, flags ...string) string {
+	flags = append(flags, cli.ConnectionFlags(cmd, "rules", "configmap", "context", "admin", "from", "config")...)
 	return suggest.Command(append(command, suggest.Arguments(arguments, flags)...)...)
 }
 
@@ -118,6 +118,7 @@ type edit struct {
 	initial       fleetSnapshot      // from before the change
 	ended         *ruleedit.Document // the record of ended rules, if the command has written it
 	endedRulesErr error
+	removals      []string // the rules that keep some members out of a resumed group
 }
 
 func (o *options) runEdit(cmd *cobra.Command, r request) error {
@@ -127,6 +128,7 @@ func (o *options) runEdit(cmd *cobra.Command, r request) error {
 
 	e := &edit{request: r, options: o, ctx: cli.ContextOf(cmd), out: newOutput(cmd, o)}
 	if cmd.Flags().Changed("from") {
+		cli.KeepWaitingForBrokers(cmd) // --timeout is the limit
 		topic, _, err := o.from.Open(cmd)
 		if err != nil {
 			return err

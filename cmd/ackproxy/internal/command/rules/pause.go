@@ -44,7 +44,8 @@ requires. A second pause of a group, or of the same pod, replaces the first.
 	f.BoolVar(&wait, "wait", false, "also wait until the members hold no records")
 	f.StringVar(&p.Note, "note", "",
 		"`TEXT` for status, report and the audit log (default: the running pause's note, or your user name)")
-	f.BoolVar(&p.NoSlowStart, "no-ease", false, "disable slow start after the pause, for bulk workloads")
+	f.BoolVar(&p.NoSlowStart, "no-ease", false,
+		"disable slow start after the pause, for bulk work and for Quarkus without retry-max-wait=1")
 	f.StringVar(&p.Pod, "pod", "",
 		"remove from the group only the members of the sidecar with this `NAME`, as in ackproxy status")
 	f.BoolVar(&p.RemoveAllMembers, "all-out", false, "remove all members from the group")
@@ -88,7 +89,7 @@ requires. A second pause of a group, or of the same pod, replaces the first.
 			onProxiesKnown: lookUpUser,
 			waitsForDrain:  wait,
 			successText:    describePause(&p),
-			undoCommand:    commandForSameTarget(cmd, []string{"resume"}, args),
+			undoCommand:    commandForSameTarget(cmd, []string{"resume"}, args, cli.GivenFlags(cmd, "pod")...),
 		})
 	}
 	return cmd

@@ -43,6 +43,9 @@ replace a dry run with its name. With type: fetch, these limit the deliveries to
   do: {max_records: 5}       each fetch takes at most 5 records
   do: {rate_per_member: 3}   each member gets 3 records per second
 
+Do not use fit_lock for bulk work. With Quarkus, set retry-max-wait=1 on the channel before you add
+any of these rules.
+
 ` + sharedHelp,
 		Example: `  ackproxy rules add '{name: go-slowly, match: {group: labels, type: fetch}, do: {rate_per_member: 3}}'
   ackproxy rules add --configmap shop/ackproxy-rules '{name: retry, match: {group: billing, type: reject}, do: {change: release, delay: 1s}}'`,
