@@ -57,7 +57,7 @@ updates:
         patterns: ["*"]
 
   - package-ecosystem: maven
-    directories: [/e2e/logins/testdata, /examples/consumer-java, /examples/consumer-spring]
+    directories: [/e2e/frameworks/quarkus, /e2e/logins/testdata, /examples/consumer-java, /examples/consumer-spring]
     schedule:
       interval: monthly
     commit-message:

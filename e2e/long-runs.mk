@@ -2,7 +2,7 @@
 RUNS ?= 100
 
 ##@ Long runs: traffic and rules
-.PHONY: logins plugin-kill withhold rules advice restart topic-names slow-brokers slow-dns soak
+.PHONY: logins plugin-kill withhold rules advice frameworks restart topic-names slow-brokers slow-dns soak
 
 logins: install-clients ## log in with Kerberos, and with Amazon MSK's IAM until the first tokens have expired; needs root (17 minutes)
 	go test -tags logins -count 1 -timeout 40m -v -skip TestIAM ./e2e/logins
@@ -20,6 +20,9 @@ rules: ## measure with each client what rules save, cost, pause and limit, besid
 
 advice: ## paste each kind of command that report suggests, and compare the outcome with a control group (6 minutes)
 	go test -tags rules -v -count 1 -timeout 60m -run TestAdvice ./e2e
+
+frameworks: ## take Spring and Quarkus through pauses, limits, a removal, a restart and a redrive, beside direct groups (15 minutes)
+	go test -tags frameworks -v -count 1 -timeout 60m ./e2e/frameworks
 
 restart: RUNS = 20
 restart: ## restart ackproxy RUNS times (20) under load, and count redeliveries and failed acknowledgements

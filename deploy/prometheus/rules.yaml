@@ -305,7 +305,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: 'Brokers refuse {{ $value | humanizePercentage }} of the acknowledgements of {{ $labels.group }} for {{ $labels.topic }}'
-          action: 'Consumers probably acknowledge after their locks have expired, and records are processed twice. Limit the batch size with a fit_lock rule, or increase the lock duration of the group.'
+          action: 'Consumers probably acknowledge after their locks have expired, and records are processed twice. Limit the batch size with a fit_lock rule (not for bulk work, or Quarkus without retry-max-wait=1), or increase the lock duration of the group.'
           runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#sharegrouptooslow
       - alert: ShareConsumerHangs
         # The count of expired locks leaves out transaction markers, which some clients let expire.
@@ -339,7 +339,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: '{{ $value | humanizePercentage }} of the records of {{ $labels.topic }} take {{ $labels.group }} more than 80% of the lock duration'
-          action: 'If the consumers get a little slower, records are processed twice. Limit the batch size with a fit_lock rule, renew the locks, or increase the lock duration of the group.'
+          action: 'If the consumers get a little slower, records are processed twice. Limit the batch size with a fit_lock rule (not for bulk work, or Quarkus without retry-max-wait=1), renew the locks, or increase the lock duration of the group.'
           runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#shareworknearslock
       - alert: SharePartitionBlocked
         # While the fleet page cannot read, it does not know what goes on.

@@ -301,7 +301,7 @@ tests:
           - exp_labels: {severity: ticket, group: g, topic: t}
             exp_annotations:
               summary: 'Brokers refuse 10% of the acknowledgements of g for t'
-              action: 'Consumers probably acknowledge after their locks have expired, and records are processed twice. Limit the batch size with a fit_lock rule, or increase the lock duration of the group.'
+              action: 'Consumers probably acknowledge after their locks have expired, and records are processed twice. Limit the batch size with a fit_lock rule (not for bulk work, or Quarkus without retry-max-wait=1), or increase the lock duration of the group.'
               runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#sharegrouptooslow
   - name: ShareGroupTooSlow is quiet
     interval: 1m
@@ -762,7 +762,7 @@ tests:
           - exp_labels: {severity: ticket, group: billing, topic: orders}
             exp_annotations:
               summary: '10% of the records of orders take billing more than 80% of the lock duration'
-              action: 'If the consumers get a little slower, records are processed twice. Limit the batch size with a fit_lock rule, renew the locks, or increase the lock duration of the group.'
+              action: 'If the consumers get a little slower, records are processed twice. Limit the batch size with a fit_lock rule (not for bulk work, or Quarkus without retry-max-wait=1), renew the locks, or increase the lock duration of the group.'
               runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#shareworknearslock
   - name: ShareWorkNearsLock is quiet for one slow batch
     interval: 1m

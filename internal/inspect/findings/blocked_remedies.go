@@ -61,7 +61,7 @@ func (s *partitionStall) suggestMemberRemoval(v *ledger.View, f *Finding) {
 	effect := "remove the member from the group, so that its peers get the partition."
 	if pace := t.Total.Sum().Samples[ledger.Slowness]; pace.Batches > 0 {
 		rules = append(rules, batchSizeLimitRule(v, t, batchSizeThatFitsLock(v, t, &pace)))
-		effect += " They inherit a backlog, so it also limits their batch size."
+		effect += " They inherit a backlog, so it also limits their batch size. " + SmallBatchCaveat
 	}
 
 	suggestFetchRules(v, f, effect+

@@ -209,7 +209,8 @@ func (c *Controller) updatePace(f *Fetch, resp *FetchResponse) {
 
 func (c *Controller) logSlowStartAbandoned(m fetchlimit.Member) {
 	c.cfg.Log.Warn().Str("group", m.Group).Str("client_id", m.ClientID).Str("member", m.ID).
-		Msg("slow start ends for a member, because its batch size cannot rise above one record. Unless it works in bulk or renews its locks, its next batch may outlast the lock: add a rule with fit_lock")
+		Msg("slow start ends for a member, because its batch size cannot rise above one record. Unless it works in bulk or renews its locks, its next batch may outlast the lock: add a rule with fit_lock. " +
+			"With Quarkus, first set retry-max-wait=1 on the channel")
 }
 
 // logAndCountLimits logs the limits of a fetch, and counts each rule and each reason once.

@@ -20,9 +20,11 @@ public class Billing {
     record Invoice(String purchase, int totalCents) {}
 
     private final KafkaTemplate<String, Invoice> invoices;
+    private final String invoiceTopic;
 
-    Billing(KafkaTemplate<String, Invoice> invoices) {
+    Billing(KafkaTemplate<String, Invoice> invoices, @Value("${billing.invoices}") String invoiceTopic) {
         this.invoices = invoices;
+        this.invoiceTopic = invoiceTopic;
     }
 
     public static void main(String[] args) {
@@ -37,10 +39,11 @@ public class Billing {
         return factory;
     }
 
-    @KafkaListener(topics = "purchases", groupId = "billing", containerFactory = "queue")
+    @KafkaListener(topics = "${billing.purchases}", groupId = "${billing.group}", concurrency = "${billing.threads}",
+            containerFactory = "queue")
     void bill(ConsumerRecord<String, String> record) {
         Purchase purchase = JsonMapper.shared().readValue(record.value(), Purchase.class);
         // Spring accepts the record when this method returns, so wait until the invoice is stored.
-        invoices.send("invoices", record.key(), new Invoice(purchase.id(), purchase.quantity() * purchase.priceCents())).join();
+        invoices.send(invoiceTopic, record.key(), new Invoice(purchase.id(), purchase.quantity() * purchase.priceCents())).join();
     }
 }
