@@ -191,7 +191,7 @@ func TestDrainWithoutAcknowledgement(t *testing.T) {
 			}
 			if lockMs != 300 && (!errors.Is(err, errDrainTimeout) ||
 				!strings.HasSuffix(err.Error(),
-					"1 connections; 10 records will be delivered again, in the groups g (unless this was their last delivery)")) {
+					"1 connection; 10 records will be delivered again, in the groups g (unless this was their last delivery)")) {
 				t.Error(err)
 			}
 		})

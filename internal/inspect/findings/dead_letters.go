@@ -19,8 +19,10 @@ func findDeadLetterProblems(v *ledger.View, t *ledger.Topic) (r ruleResult) {
 		f := newTopicFinding(Broker, t, during, "Dead letters of %s %s be written.",
 			displayName(t.Title()), presentOrPast(during, "cannot", "could not"))
 		f.questions = []Question{Accounted}
-		f.addEvidence("At least %s were withheld or made a Release. The latest reason: %s.",
-			english.GroupedCount(max(failure.Edited, failure.Requests), "Reject"), quoteIfUnprintable(failure.Reason))
+		rejects := max(failure.Edited, failure.Requests)
+		f.addEvidence("At least %s %s withheld or made a Release. The latest reason: %s.",
+			english.GroupedCount(rejects, "Reject"), english.OneOrMany(rejects, "was", "were"),
+			quoteIfUnprintable(failure.Reason))
 		f.Advice = "Each redelivery of these records counts as a delivery attempt. ackproxy validate --online checks the topic."
 		r.merge(resultWithFindings(f.withCause(CauseDeadLetterTopic, failure.Deliveries.Records())))
 	}

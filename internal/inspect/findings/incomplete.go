@@ -126,8 +126,9 @@ func findingsForEvictedData(v *ledger.View) []Finding {
 	}
 	if n := v.Dropped.Undecided; n > 0 {
 		f.Evidence = append(f.Evidence,
-			fmt.Sprintf("%s were forgotten before the log showed whether they were redelivered.",
-				english.GroupedCount(n, "record")))
+			fmt.Sprintf("%s %s forgotten before the log showed whether %s redelivered.",
+				english.GroupedCount(n, "record"), english.OneOrMany(n, "was", "were"),
+				english.OneOrMany(n, "it was", "they were")))
 	}
 
 	if f.Evidence == nil {

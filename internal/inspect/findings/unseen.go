@@ -83,8 +83,9 @@ func findRecordsPassedWithoutDelivery(v *ledger.View, t *ledger.Topic) ruleResul
 	case g == nil:
 		f.Evidence = append(f.Evidence, "With --upstream, the brokers can tell whether the topic still has them.")
 	case f.Causes[ledger.CauseNotLogged] == 0:
-		f.Text = fmt.Sprintf("%s of %s were deleted without a delivery in these logs.",
-			english.GroupedCount(f.Records, "record"), displayName(t.Title()))
+		f.Text = fmt.Sprintf("%s of %s %s deleted without a delivery in these logs.",
+			english.GroupedCount(f.Records, "record"), displayName(t.Title()),
+			english.OneOrMany(f.Records, "was", "were"))
 		f.Advice = "Unless a log is missing, the group has never received them."
 	default:
 		f.Evidence = append(f.Evidence, describeUnloggedMembers(v, t, g)...)

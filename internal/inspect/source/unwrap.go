@@ -8,6 +8,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/internal/auditformat/auditline"
 	"github.com/ackproxy/ackproxy/internal/auditformat/envelope"
+	"github.com/ackproxy/ackproxy/internal/util/english"
 	"github.com/ackproxy/ackproxy/internal/util/files"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
@@ -241,8 +242,8 @@ func (u *unwrapper) addUnreadable(n, line int) {
 func (u *unwrapper) warnOfUnreadableTotal() {
 	if u.unreadable > u.reported {
 		u.reported = u.unreadable
-		u.warnf("%d audit events cannot be read; if a collector has wrapped them, extract them with jq -c or jq -r",
-			u.unreadable)
+		u.warnf("%s cannot be read; if a collector has wrapped them, extract them with jq -c or jq -r",
+			english.Count(u.unreadable, "audit event"))
 	}
 }
 

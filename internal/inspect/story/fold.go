@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
+	"github.com/ackproxy/ackproxy/internal/util/english"
 )
 
 // Limits of a folded list.
@@ -133,7 +134,8 @@ func collapseMiddleGaps(gaps []coverage.Gap) []coverage.Gap {
 
 	middle := gaps[edge : len(gaps)-edge]
 	all := coverage.Gap{
-		What:  fmt.Sprintf("what %d more gaps hide", len(middle)),
+		What: fmt.Sprintf("what %s %s", english.Count(len(middle), "more gap"),
+			english.OneOrMany(len(middle), "hides", "hide")),
 		From:  middle[0].From,
 		To:    middle[0].To,
 		Proxy: middle[0].Proxy,

@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"github.com/ackproxy/ackproxy/internal/auditformat/auditdigest"
+	"github.com/ackproxy/ackproxy/internal/util/english"
 )
 
 // digestBlock is a digest with the sequence numbers that it covers.
@@ -251,8 +252,8 @@ func (v *Verifier) checkDigestCoverage(r *proxyRun) {
 		v.reportDoubt(Unverified, r, r.first, "%s: the log has neither the start of this run nor a digest of it",
 			describeUnverifiedLines(r, unverified))
 	case !usesDigests:
-		v.reportDoubt(Unverified, r, r.first, "%s is without digests: only the sequence of its %d lines was checked",
-			r.id, inPeriod)
+		v.reportDoubt(Unverified, r, r.first, "%s is without digests: only the sequence of its %s was checked",
+			r.id, english.Count(inPeriod, "line"))
 	case r.seqsInPeriod.first > r.digestedTo, r.seqsInPeriod.last > r.digestedTo && !r.isVerified(r.seqsInPeriod.last):
 		v.reportDoubt(Unverified, r, r.last,
 			"%s, and no digest covers the lines from %d on: it is still to come, or the proxy died with its journal or just after it wrote them, or the end was removed",

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
+	"github.com/ackproxy/ackproxy/internal/util/english"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
@@ -212,8 +213,8 @@ func (v *Verifier) classifyAndReportGaps() {
 		v.addExportNoteForGap(g)
 		if v.gapBeginsJustAfterPeriod(g) && (g.Kind == Lost || g.Kind == Dropped) {
 			v.reportDoubt(Late, g.writer, g.line,
-				"the gap event at %s counts %d events from %v on: that is just after the period, so their requests may be in it",
-				g.line.at, g.Events, g.from)
+				"the gap event at %s counts %s from %v on: that is just after the period, so their requests may be in it",
+				g.line.at, english.Count(g.Events, "event"), g.from)
 		}
 		if !v.overlapsPeriod(g.from, g.to) {
 			continue
@@ -225,7 +226,7 @@ func (v *Verifier) classifyAndReportGaps() {
 		switch g.Kind {
 		case Dropped:
 			v.counts.Dropped += g.Events
-			what := fmt.Sprintf("dropped %d events", g.Events)
+			what := "dropped " + english.Count(g.Events, "event")
 			if g.Reason == coverage.JournalDamaged {
 				what = "could not read an unknown number of earlier events"
 			}
@@ -235,8 +236,8 @@ func (v *Verifier) classifyAndReportGaps() {
 			v.counts.Elsewhere += g.Events
 			if g.attributeToSink() == probablyOtherSink && g.isLastSeqUnaccountedFor() {
 				v.reportDoubt(Ambiguous, g.writer, g.line,
-					"the gap event at %s counts %d events of the sink %s. Their lines are not here, and nothing proves that this log is from another sink",
-					g.line.at, g.Events, g.Sink)
+					"the gap event at %s counts %s of the sink %s. Their lines are not here, and nothing proves that this log is from another sink",
+					g.line.at, english.Count(g.Events, "event"), g.Sink)
 			}
 		case Arrived:
 			v.counts.Arrived += g.Events
@@ -249,7 +250,8 @@ func (v *Verifier) classifyAndReportGaps() {
 
 func (v *Verifier) reportLoss(g *gapEvent) {
 	r := g.affectedRun
-	text := fmt.Sprintf("a gap event says that the sink %s lost %d events of %s (%s)", g.Sink, g.Events, r.id, g.Reason)
+	text := fmt.Sprintf("a gap event says that the sink %s lost %s of %s (%s)",
+		g.Sink, english.Count(g.Events, "event"), r.id, g.Reason)
 	holes := r.missingSeqsIn(g.seqs)
 	absent := uint64(0)
 	for _, hole := range holes {
@@ -257,7 +259,8 @@ func (v *Verifier) reportLoss(g *gapEvent) {
 	}
 
 	if absent > 0 {
-		text += fmt.Sprintf(": %d of the lines %d to %d are missing", absent, g.seqs.first, g.seqs.last)
+		text += fmt.Sprintf(": %d of the lines %d to %d %s missing", absent, g.seqs.first, g.seqs.last,
+			english.OneOrMany(absent, "is", "are"))
 	}
 
 	v.addFinding(&finding{

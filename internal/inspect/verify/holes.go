@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/internal/auditformat/audittopic"
+	"github.com/ackproxy/ackproxy/internal/util/english"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
@@ -122,19 +123,20 @@ func (v *Verifier) classifyAndReportHoles(r *proxyRun) {
 			r.id, r.first.seq, r.first.writtenAt)
 	case expired > 0:
 		v.reportDoubt(Expired, r, r.first,
-			"%d lines of %s have expired, or were removed: they are as old as records that have left the topic",
-			expired, r.id)
+			"%s of %s %s as old as records that have left the topic", english.Count(expired, "line"), r.id,
+			english.OneOrMany(expired, "has expired, or was removed: it is", "have expired, or were removed: they are"))
 	}
 
 	switch {
 	case unsent > 0 && v.topic == nil && len(r.absenceNotes) == 0:
 		v.reportDoubt(Unsent, r, r.last,
-			"%d of the last lines of %s are absent: it died before it wrote them, and the next run has written the events that its journal had",
-			unsent, r.id)
+			"%d of the last lines of %s %s absent: it died before it wrote them, and the next run has written the events that its journal had",
+			unsent, r.id, english.OneOrMany(unsent, "is", "are"))
 	case unsent > 0:
 		v.reportDoubt(Unsent, r, r.last,
-			"%d of the newest lines of %s are absent: they are on their way to the topic, or the proxy died with them",
-			unsent, r.id)
+			"%d of the newest lines of %s %s", unsent, r.id, english.OneOrMany(unsent,
+				"is absent: it is on its way to the topic, or the proxy died with it",
+				"are absent: they are on their way to the topic, or the proxy died with them"))
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/ackproxy/ackproxy/internal/util/english"
 	"github.com/ackproxy/ackproxy/policy/audit/internal/fair"
 	"github.com/ackproxy/ackproxy/policy/audit/internal/journal"
 	"github.com/ackproxy/ackproxy/policy/audit/internal/tally"
@@ -338,15 +339,15 @@ func (c *Cursor) unwrittenLinesError(copied bool) error {
 	noted := c.stream.cfg.Journal.IsEntryDurable(c.loss.journalEntry)
 	if lost.Events() > 0 && noted && c.cfg.Ephemeral {
 		errs = append(errs,
-			fmt.Errorf("%d events not written; a gap event reports them only if this container restarts in the same pod",
-				lost.Events()))
+			fmt.Errorf("%s not written; a gap event reports the loss only if this container restarts in the same pod",
+				english.Count(lost.Events(), "event")))
 	} else if lost.Events() > 0 && noted {
 		errs = append(errs,
-			fmt.Errorf("%d events not written; the next start writes a gap event for them", lost.Events()))
+			fmt.Errorf("%s not written; the next start writes a gap event", english.Count(lost.Events(), "event")))
 	} else if lost.Events() > 0 {
 		errs = append(errs,
-			fmt.Errorf("%d events not written, and lost because there is no journal that can be written",
-				lost.Events()))
+			fmt.Errorf("%s not written, and lost because there is no journal that can be written",
+				english.Count(lost.Events(), "event")))
 	}
 
 	if len(errs) == 0 {

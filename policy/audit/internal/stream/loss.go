@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/ackproxy/ackproxy/internal/util/english"
 	"github.com/ackproxy/ackproxy/policy/audit/internal/journal"
 	"github.com/ackproxy/ackproxy/policy/audit/internal/record"
 	"github.com/ackproxy/ackproxy/policy/audit/internal/tally"
@@ -176,7 +177,8 @@ func (c *Cursor) reportFailureThrottled(err error) {
 func (c *Cursor) reportRecovery() {
 	if h := &c.health; h.failureReported && c.waitingBytes == 0 && c.cfg.Recovered != nil {
 		h.failureReported = false
-		c.cfg.Recovered(fmt.Errorf("it works again, and its backlog is empty (%d events lost in this run)", h.lost))
+		c.cfg.Recovered(fmt.Errorf("it works again, and its backlog is empty (%s lost in this run)",
+			english.Count(h.lost, "event")))
 	}
 }
 

@@ -169,7 +169,7 @@ func TestExportOfADigestForAnEarlierRun(t *testing.T) {
 		digest.Add(time.Microsecond).Format(time.RFC3339Nano)}
 	file := save(t, lines)
 	for _, file := range []string{file, save(t, exported(t, file, only))} {
-		expect(t, 0, "ok: 1 of 1 lines", args(file, f.key, only)...)
+		expect(t, 0, "ok: 1 of 1 line ", args(file, f.key, only)...)
 	}
 }
 

@@ -26,7 +26,8 @@ type result struct {
 
 // setVerdict sets OK and Verdict.
 func (r *result) setVerdict(strict bool) {
-	counts := fmt.Sprintf("%d of %d lines%s are verified by digests", r.Verified, r.Lines, r.periodText())
+	counts := fmt.Sprintf("%d of %s%s %s verified by digests", r.Verified, english.Count(r.Lines, "line"),
+		r.periodText(), english.OneOrMany(r.Verified, "is", "are"))
 	if r.Signatures {
 		counts += " and signatures"
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/codec"
 	"github.com/ackproxy/ackproxy/internal/settings"
+	"github.com/ackproxy/ackproxy/internal/util/english"
 	"github.com/ackproxy/ackproxy/policy/audit"
 )
 
@@ -128,7 +129,7 @@ func explainAckBatch(n *node) string {
 	case len(types) == 1:
 		return fmt.Sprintf("%s %d to %d", audit.TypeName(int8(types[0])), first, last)
 	case uint64(len(types)) != count:
-		return fmt.Sprintf("brokers refuse it: %d types for %d offsets", len(types), count)
+		return fmt.Sprintf("brokers refuse it: %d types for %s", len(types), english.Count(count, "offset"))
 	}
 
 	return fmt.Sprintf("one type for each of %d to %d", first, last)

@@ -99,8 +99,8 @@ func (d *demo) headingLines(now time.Time, l look) []line {
 
 	return []line{
 		title,
-		{plainSpan(fmt.Sprintf(" %d members %s ", d.Members, l.Arrow)), {bold, proxies},
-			plainSpan(fmt.Sprintf(" %s %d embedded brokers", l.Arrow, d.Brokers))},
+		{plainSpan(fmt.Sprintf(" %s %s ", english.Count(d.Members, "member"), l.Arrow)), {bold, proxies},
+			plainSpan(fmt.Sprintf(" %s %s", l.Arrow, english.Count(d.Brokers, "embedded broker")))},
 	}
 }
 
@@ -146,7 +146,8 @@ func (d *demo) ackComparisonLine(s *snapshot, l look) line {
 // deadLetterLines returns the number of dead letters and the latest one, in at most maxLines lines.
 func deadLetterLines(s *snapshot, columns, maxLines int) []line {
 	lines := []line{
-		{plainSpan(" "), {bold, english.GroupDigits(s.deadLetters)}, plainSpan(" dead letters in " + dlqTopic),
+		{plainSpan(" "), {bold, english.GroupDigits(s.deadLetters)},
+			plainSpan(english.OneOrMany(s.deadLetters, " dead letter in ", " dead letters in ") + dlqTopic),
 			{dim, ", each written before the broker got the Reject"}},
 	}
 

@@ -41,9 +41,9 @@ func (d *demo) buildReport() Report {
 func (r Result) WriteText(w io.Writer, rep Report, terminal bool, getenv func(string) string) error {
 	l := term.DetectTheme(terminal, getenv)
 	lines := []line{
-		{plainSpan(fmt.Sprintf(" %s records, delivered %s times to %d members in %s",
-			english.GroupDigits(r.Records), english.GroupDigits(r.Deliveries), rep.Members,
-			rep.Took.Round(100*time.Millisecond)))},
+		{plainSpan(fmt.Sprintf(" %s, delivered %s to %s in %s",
+			english.GroupedCount(r.Records, "record"), english.GroupedCount(r.Deliveries, "time"),
+			english.Count(rep.Members, "member"), rep.Took.Round(100*time.Millisecond)))},
 		{},
 	}
 

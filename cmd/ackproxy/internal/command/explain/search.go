@@ -16,6 +16,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/inspect/source"
 	"github.com/ackproxy/ackproxy/internal/inspect/source/kafkalog"
 	"github.com/ackproxy/ackproxy/internal/kafka/kafkaread"
+	"github.com/ackproxy/ackproxy/internal/util/english"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/dlq/letter"
 )
@@ -130,7 +131,8 @@ func (s *search) findNewestMatches(
 	case result.found == 0:
 		err = s.noMatchError(cmd, topic.Name, result)
 	case result.found > s.max:
-		cmd.PrintErrf("%d records match; these are the newest %d (--max shows more)\n", result.found, s.max)
+		cmd.PrintErrf("%d records match; %s (--max shows more)\n", result.found,
+			english.OneOrMany(s.max, "this is the newest", fmt.Sprint("these are the newest ", s.max)))
 	}
 
 	for i := range result.newest {
@@ -221,12 +223,12 @@ func (s *search) valueToSuggestForContainsFlag(cmd *cobra.Command) string {
 
 // noMatchError says that nothing matches, and what the topic suggests to try instead.
 func (s *search) noMatchError(cmd *cobra.Command, topic string, result *scanResult) error {
-	text := fmt.Sprintf("no match among the %d records that %s has since %s",
-		result.read, topic, s.since.Time.Local().Format(time.DateTime))
+	text := fmt.Sprintf("no match among the %s that %s has since %s",
+		english.Count(result.read, "record"), topic, s.since.Time.Local().Format(time.DateTime))
 	byKey := cmd.Flags().Changed("key") || cmd.Flags().Changed("key-hex")
 	if result.binary > 0 && (byKey || len(s.contains) > 0) {
-		text += fmt.Sprintf(". %d of their keys are binary; one record has %s. --key-hex takes such bytes",
-			result.binary, result.binaryKey)
+		text += fmt.Sprintf(". %d of their keys %s binary; one record has %s. --key-hex takes such bytes",
+			result.binary, english.OneOrMany(result.binary, "is", "are"), result.binaryKey)
 	}
 	if byKey && result.keyless > 0 {
 		text += fmt.Sprintf(". Records without a key: %d", result.keyless)

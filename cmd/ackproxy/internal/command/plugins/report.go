@@ -11,6 +11,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
+	"github.com/ackproxy/ackproxy/internal/util/english"
 	"github.com/ackproxy/ackproxy/plugins/host"
 	"github.com/ackproxy/ackproxy/policy"
 )
@@ -157,7 +158,7 @@ func (r *trialReport) successSummary() string {
 
 	var did []string
 	if r.Decides {
-		did = append(did, fmt.Sprintf("gave %d valid decisions in time, one at a time", requests))
+		did = append(did, fmt.Sprintf("gave %s in time, one at a time", english.Count(requests, "valid decision")))
 	}
 	if r.Observes {
 		did = append(did, fmt.Sprintf("took all %d outcomes", r.Observed))

@@ -42,6 +42,14 @@ func TestNewDeadLettersAreNamedBesideAFinding(t *testing.T) {
 	if out := clitest.RunWithStdin(outageWithDeadLetters().String(), "report", "-").Out; !strings.Contains(out, want) {
 		t.Errorf("want %q in:\n%s", want, out)
 	}
+
+	brokers := clitest.Cluster(t)
+	command := "\n      ackproxy dlq inspect --bootstrap-server " + brokers + "\n"
+	out := clitest.RunWithStdin(outageWithDeadLetters().String(), "report", "-", "--bootstrap-server", brokers).Out
+	if !strings.Contains(out, command) {
+		t.Errorf("want the line %q in:\n%s", command, out)
+	}
+
 	if out := clitest.RunWithStdin(healthy().String(), "report", "-").Out; strings.Contains(out, "dlq inspect") {
 		t.Errorf("want no dlq inspect without dead letters:\n%s", out)
 	}

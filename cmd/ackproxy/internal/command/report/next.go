@@ -57,7 +57,7 @@ func (o *options) listRecordsArgs(cmd *cobra.Command, a *analysis, kind, group, 
 }
 
 // deadLetterNote names the command for the dead letters of the period, or returns "".
-func deadLetterNote(r *findings.Report) string {
+func deadLetterNote(cmd *cobra.Command, r *findings.Report) string {
 	var records int64
 	groups := map[string]bool{}
 	for _, t := range r.Topics {
@@ -71,12 +71,16 @@ func deadLetterNote(r *findings.Report) string {
 		return ""
 	}
 
-	note := fmt.Sprintf("ackproxy dlq inspect shows the %s of %s.",
-		english.GroupedCount(records, "new dead letter"), joinFirstNames(groups))
-	if suggest.ViaKubectl() {
-		return note
+	subject := fmt.Sprintf("the %s of %s", english.GroupedCount(records, "new dead letter"), joinFirstNames(groups))
+	args := []string{"dlq", "inspect"}
+	switch {
+	case suggest.ViaKubectl(): // the plugin finds the brokers
+	case cli.NamesCluster(cmd):
+		args = append(args, cli.ConnectionFlags(cmd, "config", "from", "upstream", "source")...)
+	default:
+		return "ackproxy dlq inspect shows " + subject + ". It needs the proxy's -c, or --bootstrap-server."
 	}
-	return note + " Give it -c FILE, --command-config FILE or --bootstrap-server HOST:PORT."
+	return "To see " + subject + ":\n" + suggest.Command(args...)
 }
 
 // remedyTarget returns how the commands of remedies reach the same proxies.

@@ -36,7 +36,7 @@ func (p *progress) printIfDue(lines int64, bytes int) {
 	}
 	p.next = time.Now().Add(progressEvery)
 	p.clearLine()
-	fmt.Fprintf(p.w, "%s: %s events, %.1f MB", p.doing, english.GroupDigits(lines), float64(p.bytes)/1e6)
+	fmt.Fprintf(p.w, "%s: %s, %.1f MB", p.doing, english.GroupedCount(lines, "event"), float64(p.bytes)/1e6)
 	p.shown = true
 	if !p.terminal {
 		fmt.Fprintln(p.w)

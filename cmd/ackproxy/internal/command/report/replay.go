@@ -14,6 +14,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/inspect/findings"
 	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
 	"github.com/ackproxy/ackproxy/internal/inspect/replays"
+	"github.com/ackproxy/ackproxy/internal/util/english"
 )
 
 // This file reads which records were replayed, and writes the commands that replay the others.
@@ -112,7 +113,7 @@ func (p *printer) printReplaySuggestions(all []replaySuggestion) {
 	}
 	if more := len(all) - maxRecoveries; more > 0 {
 		p.printWrapped(term.Plain, "", "",
-			fmt.Sprintf("--group and --topic select the commands for %d more such cases.", more))
+			fmt.Sprintf("--group and --topic select the commands for %s.", english.Count(more, "more such case")))
 	}
 }
 

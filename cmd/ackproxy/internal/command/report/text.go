@@ -394,8 +394,14 @@ func (p *printer) printCommand(label, command string) {
 	}
 }
 
-// printWrapped prints text in lines of the printer's width. A number stays with the word after it.
+// printWrapped prints text in lines of the printer's width. A number stays with the word after it. A second line
+// of the text is a command, which stays whole so that it can be pasted.
 func (p *printer) printWrapped(style term.Style, firstPrefix, laterPrefix, text string) {
+	text, command, hasCommand := strings.Cut(text, "\n")
+	if hasCommand {
+		defer fmt.Fprintln(p.w, laterPrefix+p.look.Paint(term.Cyan, command))
+	}
+
 	prefix := firstPrefix
 	line := ""
 	available := p.width - len(colourCodes.ReplaceAllString(firstPrefix, ""))

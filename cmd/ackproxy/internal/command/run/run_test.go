@@ -103,7 +103,7 @@ func TestSecondSignal(t *testing.T) {
 	clitest.RoundTrip(t, c, versions.Bytes(t))
 	p.Signal(syscall.SIGTERM)
 	p.AwaitLogLine("message", "stopping at once")
-	p.AwaitLogLine("error", "1 records will be delivered again, in the groups billing")
+	p.AwaitLogLine("error", "1 record will be delivered again, in the groups billing")
 
 	if status := p.Wait(); status != 1 {
 		t.Errorf("status %d, want 1: connections were cut", status)

@@ -15,6 +15,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/inspect/source"
 	"github.com/ackproxy/ackproxy/internal/inspect/source/kafkalog"
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
+	"github.com/ackproxy/ackproxy/internal/util/english"
 )
 
 // Stories returns the stories of a record from the audit topic, in one group or in all. If there are none, the error
@@ -181,7 +182,7 @@ func formatSilentProxies(silent []coverage.Gap) string {
 		all = append(all, fmt.Sprintf("%s (after %s)", term.Visible(s.Proxy), s.From.Local().Format(time.DateTime)))
 	}
 	if len(silent) > maxNames {
-		all = append(all, fmt.Sprintf("and %d others", len(silent)-maxNames))
+		all = append(all, "and "+english.Count(len(silent)-maxNames, "other"))
 	}
 	return strings.Join(all, ", ")
 }

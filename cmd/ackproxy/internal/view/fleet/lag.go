@@ -13,6 +13,7 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/view/live"
 	"github.com/ackproxy/ackproxy/internal/inspect/source"
 	"github.com/ackproxy/ackproxy/internal/kafka/sharelag"
+	"github.com/ackproxy/ackproxy/internal/util/english"
 )
 
 const (
@@ -124,7 +125,7 @@ func (w *lagWatcher) refreshSnapshot(
 		selectErr = fmt.Errorf("only %d of %d share groups are asked", live.MaxLagGroups, len(groups))
 		groups = groups[:live.MaxLagGroups]
 	case existing > 0 && len(listed) == 0:
-		selectErr = fmt.Errorf("--group matches none of their %d share groups", existing)
+		selectErr = fmt.Errorf("--group matches none of their %s", english.Count(existing, "share group"))
 	case len(served) > 0 && !slices.ContainsFunc(served, func(group string) bool {
 		return slices.Contains(listed, group)
 	}):

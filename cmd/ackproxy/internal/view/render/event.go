@@ -15,6 +15,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/auditformat/proxystatus"
 	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
+	"github.com/ackproxy/ackproxy/internal/util/english"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
@@ -376,14 +377,14 @@ func (w *eventWriter) describeControlEvent(e *story.Event, row *eventRow) {
 				fmt.Sprintf("fetches of group %s from broker %d: %d", term.Visible(f.Group), f.BrokerID, f.Count))
 		}
 	case "suppressed":
-		row.addRemark(term.Plain, fmt.Sprintf("%d events of a flood without effect", e.Control.LostEvents()))
+		row.addRemark(term.Plain, english.Count(e.Control.LostEvents(), "event")+" of a flood without effect")
 		row.addRemark(term.Plain, term.Visible(e.Control.Detail))
 	case event.KindUnreachable, event.KindReachable:
 		row.addRemark(term.Plain, term.Visible(underscoresToSpaces(e.Control.Reason)+" at "+e.Control.Detail))
 	case "gap", "skipped", "missed", "coverage":
 		row.style = term.Alarm
 		if n := e.Control.LostEvents(); n > 0 {
-			row.addRemark(term.Plain, fmt.Sprintf("%d events lost", n))
+			row.addRemark(term.Plain, english.Count(n, "event")+" lost")
 		}
 		if e.Control.Reason != "" {
 			row.addRemark(term.Plain, term.Visible(underscoresToSpaces(e.Control.Reason)))

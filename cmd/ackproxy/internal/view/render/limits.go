@@ -2,12 +2,12 @@ package render
 
 import (
 	"cmp"
-	"fmt"
 	"time"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
 	"github.com/ackproxy/ackproxy/internal/inspect/findings"
 	"github.com/ackproxy/ackproxy/internal/inspect/limitlog"
+	"github.com/ackproxy/ackproxy/internal/util/english"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
@@ -71,5 +71,5 @@ func (w *eventWriter) describeFetchLimit(c *event.Control, row *eventRow) {
 	if c.Limit.AtStop {
 		row.addRemark(term.Plain, "because the proxy stops")
 	}
-	row.addRemark(term.Dim, fmt.Sprintf("%d fetches", c.Limit.Fetches))
+	row.addRemark(term.Dim, english.Count(c.Limit.Fetches, "fetch"))
 }

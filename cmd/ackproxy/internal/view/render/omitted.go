@@ -7,6 +7,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
+	"github.com/ackproxy/ackproxy/internal/util/english"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
@@ -40,7 +41,7 @@ func (f *frequencies) String() string {
 	}
 
 	if others > 0 {
-		parts = append(parts, fmt.Sprintf("%d others", others))
+		parts = append(parts, english.Count(others, "other"))
 	}
 	return strings.Join(parts, ", ")
 }
@@ -89,7 +90,7 @@ func OmittedDeliveries(deliveries []*story.Delivery) Sentence {
 	last := deliveries[len(deliveries)-1].Began()
 	return Sentence{
 		At:   first,
-		Lead: fmt.Sprintf("%d more deliveries", len(deliveries)),
+		Lead: english.Count(len(deliveries), "more delivery"),
 		Rest: " to " + describeRecipients(deliveries) + elapsedClause(first, last) + ": " + ends.String() + ".",
 	}
 }
@@ -104,11 +105,12 @@ func (w *storyWriter) writeOmittedSteps(steps []story.Step) {
 	first := &steps[0]
 	took := elapsedClause(first.At, steps[len(steps)-1].At)
 	if len(kinds.texts) == 1 && kinds.texts[0] == event.AckRenew {
-		lead := fmt.Sprintf("%s asked for more time another %d times", term.Visible(first.Event.Client()), len(steps))
+		lead := fmt.Sprintf("%s asked for more time another %s", term.Visible(first.Event.Client()),
+			english.Count(len(steps), "time"))
 		w.writeRow(first.At, term.Plain, lead, took+". The broker reported no error.")
 		return
 	}
-	w.writeRow(first.At, term.Plain, fmt.Sprintf("%d more events", len(steps)), took+": "+kinds.String()+".")
+	w.writeRow(first.At, term.Plain, english.Count(len(steps), "more event"), took+": "+kinds.String()+".")
 }
 
 // stepName names a step in a few words. An acknowledgement that simply succeeded has only its type.

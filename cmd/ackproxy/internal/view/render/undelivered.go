@@ -12,6 +12,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
 	"github.com/ackproxy/ackproxy/internal/inspect/findings"
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
+	"github.com/ackproxy/ackproxy/internal/util/english"
 )
 
 // NoDelivery is the state in JSON of a record of which the log has no delivery to a group.
@@ -106,7 +107,7 @@ func PrintUndelivered(w io.Writer, u *story.Undelivered, command string) error {
 	}
 
 	if more := len(u.Gaps) - maxGaps; more > 0 {
-		fmt.Fprintf(&t.text, "  and %d more gaps, which -o json lists\n", more)
+		fmt.Fprintf(&t.text, "  and %s, which -o json lists\n", english.Count(more, "more gap"))
 	}
 	if proxies := u.Log.Proxies(); len(proxies) > 0 && r.Group != "" {
 		t.text.WriteByte('\n')
@@ -205,8 +206,9 @@ func describeGroupProgress(u *story.Undelivered) (sentences []string) {
 
 	if g := u.Group; g != nil && g.Deleted > 0 {
 		sentences = append(sentences,
-			fmt.Sprintf("The broker says that %d offsets were deleted before the group had settled them. Its lag is %d.",
-				g.Deleted, *g.Lag))
+			fmt.Sprintf("The broker says that %s %s deleted before the group had settled %s. Its lag is %d.",
+				english.Count(g.Deleted, "offset"), english.OneOrMany(g.Deleted, "was", "were"),
+				english.OneOrMany(g.Deleted, "it", "them"), *g.Lag))
 	} else if g != nil && g.Lag != nil && *g.Lag == 0 { // the stored start offset may be behind, and would only confuse
 		sentences = append(sentences, "The broker says that the group has settled all of the partition: its lag is 0.")
 	} else if g != nil && g.Started {

@@ -178,8 +178,8 @@ function waitingWithoutLag({ starts, step, waiting = [], lag_now = [], lag_lines
 }
 
 /**
- * Draws the brokers' lag as a line that ends in a ring. Where they were not asked, a dashed line through the ends of the
- * columns shows a lower bound.
+ * Draws the brokers' lag as a line that ends in a ring. Where they were not asked, a dashed line through the ends of
+ * the columns shows a lower bound.
  * @param {Element} svg
  * @param {Frame} frame
  * @param {Data} of
@@ -201,7 +201,9 @@ function drawLag(svg, { x, y, top, bottom, right }, of) {
     const points = line.map(({ at, lag }) => `${x(Math.min(at, until))},${y(lag)}`);
     svg.append(shape('path', { class: 'lag', d: `M${points[0]}L${points.join('L')}` })); // one point makes a dot
   }
-  if (now !== null) svg.append(shape('circle', { class: 'lag-now', cx: x(Math.min(lag_at, until)), cy: y(now), r: 4.5 }));
+  if (now !== null) {
+    svg.append(shape('circle', { class: 'lag-now', cx: x(Math.min(lag_at, until)), cy: y(now), r: 4.5 }));
+  }
   if (!path && !lag_lines.length && now === null) {
     svg.append(shape('text', { class: 'time', x: (x(0) + right) / 2, y: (top + bottom) / 2 }, 'The lag is not known'));
   }

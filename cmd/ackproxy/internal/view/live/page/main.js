@@ -128,7 +128,7 @@ function legend(w) {
   const holders = items.filter(c => c.run[2] === 'acquired').sort((a, b) => b.count - a.count || a.rank - b.rank);
   const others = holders.length > LEGEND_MEMBERS ? holders.slice(LEGEND_MEMBERS - 1) : [];
   const shown = items.filter(c => !others.includes(c));
-  if (others.length) shown.push({ name: `${others.length} more members`, rank: 1e6 - 1, count: others.reduce((sum, c) => sum + c.count, 0) });
+  if (others.length) shown.push({ name: plural(others.length, 'more member'), rank: 1e6 - 1, count: others.reduce((sum, c) => sum + c.count, 0) });
   repeat($('legend'), 't-key', shown.sort((a, b) => a.rank - b.rank), (node, item) => {
     fill(node, { name: short(item.name), count: number(item.count) }).title = item.name;
     node.firstElementChild.hidden = !item.run;

@@ -214,7 +214,7 @@ export function describe(run, window, now) {
     acquired: state === 'acquired' && `held by ${holder(run, window)}${heldFor(run, window.lock_ms, now)}${times}`,
     released: `released${after}, will be delivered again`, lapsed: `not acknowledged${after}, will be delivered again`,
     accepted: `accepted${times}`, rejected: `rejected, no dead letter${times}`,
-    dead_lettered: `dead letter written${lacksPayload ? ' without its payload' : ''}${times}`, archived: `archived after ${count} deliveries, no dead letter`,
+    dead_lettered: `dead letter written${lacksPayload ? ' without its payload' : ''}${times}`, archived: `archived${after}, no dead letter`,
     unknown: 'unknown: the log does not show what became of it', no_record: 'there is no record at this offset',
   }[state] + (assumedLimit ? `, if the delivery limit is ${assumedLimit} (assumed)` : '');
 }
