@@ -20,6 +20,9 @@ type Dialer struct {
 	// OnMoved is called if the next successful lookup lacks the previous address to which a connection was made. Another
 	// broker may have that address now, and a client would stay with it. Without OnMoved, the connection is closed.
 	OnMoved func()
+	// OnUnconfirmed is called before Dial returns a connection to a previous address, if the lookup has failed by then.
+	// It may be nil.
+	OnUnconfirmed func()
 	// IsDuplicated reports whether the connection lives on in a duplicate of its descriptor. It may be nil.
 	IsDuplicated func() bool
 }
@@ -140,6 +143,10 @@ func (d hostDial) watchForMove(conn net.Conn, previous lookupResult) {
 	}
 	if d.OnMoved == nil {
 		unconfirmed.onMoved = func() { conn.Close() }
+	}
+
+	if d.OnUnconfirmed != nil && d.lookup.finished.Err() != nil && d.lookup.err != nil {
+		d.OnUnconfirmed()
 	}
 
 	mayRotate := previous.hasMoved && time.Since(previous.confirmedAt) < rotationGrace

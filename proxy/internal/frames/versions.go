@@ -61,6 +61,11 @@ func clampAPIVersions(resp *kmsg.ApiVersionsResponse, offer func(key, highest in
 // version.
 func VersionsServed(body []byte) bool { return len(body) >= 2 && binary.BigEndian.Uint16(body) == 0 }
 
+// RequiresRebootstrap reports whether an ApiVersions response says that the client has meant another broker or cluster.
+func RequiresRebootstrap(body []byte) bool {
+	return len(body) >= 2 && int16(binary.BigEndian.Uint16(body)) == kerr.RebootstrapRequired.Code
+}
+
 // ClampNewerVersions is ClampVersions for a version that ReadVersions cannot read. Every version so far begins with the
 // error code and the list of keys, so only that list is read, and the rest stays as it is. It also returns the broker's
 // list. ok is false unless the list looks like a broker's: no key and no lowest version is negative, and it offers

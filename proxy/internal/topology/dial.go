@@ -38,6 +38,8 @@ type BrokerConn struct {
 type DNSCheck struct {
 	// HasMoved is set, before Config.OnReroute is called, if DNS no longer has the IP address.
 	HasMoved atomic.Bool
+	// IsUnconfirmed says that the connection was made to a previous address after its lookup had failed.
+	IsUnconfirmed atomic.Bool
 	// IsRelayed is set by the caller of Dial while it uses the connection. An event loop closes the net.Conn at once.
 	IsRelayed atomic.Bool
 }
@@ -211,6 +213,7 @@ func (t *Topology) dialTCP(ctx context.Context, addr string, check *DNSCheck) (n
 	}
 	if check != nil {
 		dialer.OnMoved = func() { t.closeMovedConn(addr, check) }
+		dialer.OnUnconfirmed = func() { check.IsUnconfirmed.Store(true) }
 		dialer.IsDuplicated = check.IsRelayed.Load
 	}
 	return dialer.Dial(ctx, addr)
