@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"sync"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -16,8 +17,9 @@ import (
 // BrokerWaitLimits apply to each command line. Only tests change them.
 var BrokerWaitLimits = brokerwait.DefaultLimits
 
-// brokerWatchKey finds the watch in the context, which is all that cobra passes from the root to a command.
-type brokerWatchKey struct{}
+// brokerWatches has a *brokerwait.Watch for the root of each command line that runs. A cobra.Command has no field
+// for it, and tests run several command lines at once.
+var brokerWatches sync.Map
 
 // startBrokerWatch gives a command line one watch for all its Kafka clients. If the watch gives up, the context ends.
 func startBrokerWatch(root *cobra.Command, errs io.Writer) (stop func()) {
@@ -29,12 +31,17 @@ func startBrokerWatch(root *cobra.Command, errs io.Writer) (stop func()) {
 
 	ctx, giveUp := context.WithCancelCause(ContextOf(root))
 	watch := brokerwait.New(BrokerWaitLimits, warn, giveUp)
-	root.SetContext(context.WithValue(ctx, brokerWatchKey{}, watch))
-	return watch.Stop
+	root.SetContext(ctx)
+	brokerWatches.Store(root, watch)
+	return func() {
+		brokerWatches.Delete(root)
+		watch.Stop()
+	}
 }
 
 func brokerWatch(cmd *cobra.Command) (watch *brokerwait.Watch, exists bool) {
-	watch, exists = ContextOf(cmd).Value(brokerWatchKey{}).(*brokerwait.Watch)
+	stored, _ := brokerWatches.Load(cmd.Root())
+	watch, exists = stored.(*brokerwait.Watch)
 	return watch, exists
 }
 
