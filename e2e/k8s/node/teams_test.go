@@ -159,7 +159,7 @@ func (s teams) upgradeGateway(t *testing.T) {
 	const uninstall = "helm uninstall gate -n kafka; kubectl delete configmap -n kafka ackproxy-gateway-rules"
 
 	for _, helm := range []string{"", "helm() { helm3 \"$@\"; }\n"} {
-		s.do(t, helm+blockOf(t, readme, "create configmap")+install+rollout+pause+"ackproxy-gateway-rules", "is paused")
+		s.do(t, helm+blockOf(t, readme, "create configmap")+install+rollout+pause+"ackproxy-gateway-rules", "The rule is active")
 		s.do(t, helm+"helm upgrade gate ./helm/ackproxy -n kafka --reset-then-reuse-values --set podLabels.a=b"+status, "pause:payouts")
 		s.do(t, helm+"helm rollback gate -n kafka"+status, "pause:payouts")
 		script(t, s.dir, helm+uninstall)
