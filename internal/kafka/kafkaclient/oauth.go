@@ -89,10 +89,11 @@ func (s *SASL) newTokenSource() (*tokenSource, error) {
 	}
 
 	endpoint := tokenEndpoint{
-		name: "sasl.token_url",
-		url:  s.TokenURL,
-		form: url.Values{},
-		ca:   s.TokenCA,
+		name:      "sasl.token_url",
+		url:       s.TokenURL,
+		form:      url.Values{},
+		ca:        s.TokenCA,
+		caSetting: "sasl.token_ca",
 		credentials: func(ctx context.Context) (id, secret string, err error) {
 			secret, err = readSecret(ctx)
 			return s.ClientID, secret, err

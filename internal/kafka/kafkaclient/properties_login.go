@@ -91,6 +91,7 @@ func newPropertiesTokenSource(loaded *clientprops.File) (*tokenSource, error) {
 		form:      oauth.Form,
 		ca:        oauth.CA.Path,
 		caSecrets: oauth.CA.Secrets,
+		caSetting: oauth.CASetting,
 		authStyle: verbatimHeader,
 		credentials: func(ctx context.Context) (id, secret string, err error) {
 			current, err := read(ctx)

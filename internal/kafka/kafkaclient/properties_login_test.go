@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl"
 
 	"github.com/ackproxy/ackproxy/internal/kafka/kafkaclient/clientprops"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
 // clusterOfProperties returns the cluster that a properties file describes, and the file's path.
@@ -75,9 +76,16 @@ func TestOAuthFromProperties(t *testing.T) {
 		}
 	}
 
-	cluster, _ = clusterOfProperties(t, "k:1", text+"/moved")
-	if _, _, err := mechanismOf(t, cluster).Authenticate(t.Context(), "broker"); !errors.Is(err, ErrToken) {
-		t.Errorf("after a redirect: got %v, want ErrToken", err)
+	for rest, want := range map[string]string{
+		"/moved":                          "status 307",
+		"/token\nhttps.ca.location=probe": "name its CA in https.ca.location",
+		"\nsasl.oauthbearer.token.endpoint.url=http://" + testkit.UnusedAddress(t) + "?key=SECRET": "refused",
+	} {
+		cluster, _ = clusterOfProperties(t, "k:1", text+rest)
+		_, _, err := mechanismOf(t, cluster).Authenticate(t.Context(), "broker")
+		if !errors.Is(err, ErrToken) || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "SECRET") {
+			t.Errorf("%q: got %v, want ErrToken with %q, and no secret", rest, err, want)
+		}
 	}
 }
 

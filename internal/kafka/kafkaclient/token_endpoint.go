@@ -2,6 +2,7 @@ package kafkaclient
 
 import (
 	"context"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"net/http"
@@ -34,6 +35,7 @@ type tokenEndpoint struct {
 	form        url.Values
 	ca          string // empty means the CAs of the system
 	caSecrets   certs.Secrets
+	caSetting   string // for errors
 	authStyle   authStyle
 	credentials func(context.Context) (id, secret string, err error)
 }
@@ -93,6 +95,12 @@ func (e tokenEndpoint) fetchToken(ctx context.Context, transport http.RoundTripp
 	// The error's text has the whole body, which may repeat the secret
 	if refused, ok := errors.AsType[*oauth2.RetrieveError](err); ok {
 		return none, fmt.Errorf("status %d, error %.60q", refused.Response.StatusCode, refused.ErrorCode)
+	}
+	if _, isUntrusted := errors.AsType[x509.UnknownAuthorityError](err); isUntrusted {
+		return none, fmt.Errorf("%s (name its CA in %s)", certs.Explain(err), e.caSetting)
+	}
+	if failed, ok := errors.AsType[*url.Error](err); ok { // its text has the address, whose query may have a secret
+		return none, failed.Err
 	}
 	if err != nil {
 		return none, err

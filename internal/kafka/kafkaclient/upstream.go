@@ -47,13 +47,8 @@ func (c Cluster) Resolve(up *Upstream) Cluster {
 	}
 
 	c.upstream = up
-	if c.TLS == nil { // if the upstream uses TLS, that address does not speak plain text
-		c.TLS = up.TLS.withoutClientCert()
-	}
-	if c.TLS != nil && c.TLS.ServerName == "" && up.TLS != nil {
-		c.TLS = new(*c.TLS)
-		c.TLS.ServerName = up.TLS.ServerName
-	}
+	// If the upstream uses TLS, that address speaks no plain text, and has a certificate of the same CA.
+	c.TLS = c.TLS.withFallback(up.TLS.withoutClientCert())
 	return c
 }
 

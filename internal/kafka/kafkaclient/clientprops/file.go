@@ -45,7 +45,8 @@ func Parse(path string, data []byte, overrides Overrides) (file *File, mistakes,
 		file.TLS = r.readTLS()
 	}
 	if usesSASL && overrides.SASL {
-		r.addWarning(keyProtocol, "the file's SASL settings are not used, because kafka_client.sasl overrides them", "")
+		r.addWarning(keyProtocol, "the file's SASL settings are not used, because kafka_client.sasl overrides them",
+			"to authenticate as the file's user, leave out that setting or its configuration file")
 	} else if usesSASL {
 		file.SASL = r.readSASL()
 	}
@@ -108,7 +109,7 @@ func (r *reader) propertyValue(key string) string {
 	value := r.properties[key].value
 	if r.properties["config.providers"].value != "" && strings.Contains(value, "${") {
 		r.addError(key, "uses a config provider, which ackproxy does not support",
-			r.orYAML("write the value itself", passwordYAML))
+			r.orYAML("write the value itself", r.yamlForMechanism()))
 	}
 	return value
 }

@@ -22,6 +22,8 @@ func parseJAAS(text string) (module string, options map[string]string, err error
 	tokens := slices.DeleteFunc(jaasToken.FindAllString(text, -1), isComment)
 	end := slices.Index(tokens, ";")
 	switch {
+	case end < 0 && strings.HasSuffix(text, ";"):
+		return "", nil, errors.New("has a slash outside quotes, which begins a comment")
 	case end < 0:
 		return "", nil, errors.New("does not end with a semicolon, or a continued line does not end with a backslash")
 	case end != len(tokens)-1:

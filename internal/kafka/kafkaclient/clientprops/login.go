@@ -25,7 +25,7 @@ func (r *reader) readLoginOptions(form string, modules ...string) loginOptions {
 	isModule := func(name string) bool { return strings.HasSuffix(module, "."+name) }
 	switch {
 	case err != nil:
-		r.addError(keyJAAS, err.Error(), "write "+form)
+		r.addError(keyJAAS, err.Error(), `write MODULE required name="value" name="value"; with each value in quotes`)
 	case !slices.ContainsFunc(modules, isModule):
 		r.addError(keyJAAS, "the login module is not "+strings.Join(modules, " or "), "write "+form)
 	}

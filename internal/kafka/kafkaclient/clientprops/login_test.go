@@ -98,7 +98,7 @@ func TestOAuthForms(t *testing.T) {
 			c.change(&want)
 
 			got := *parseLogin(t, c.text).OAuth
-			got.Source, got.CA.Place, got.strimziOptions = Place{}, Place{}, nil
+			got.Source, got.CA.Place, got.CASetting, got.strimziOptions = Place{}, Place{}, "", nil
 			if fmt.Sprintf("%+v", got) != fmt.Sprintf("%+v", want) {
 				t.Errorf("got  %+v\nwant %+v", got, want)
 			}
@@ -155,6 +155,7 @@ func TestOtherIdentitiesAreRefusedByName(t *testing.T) {
 		librdkafkaFile + "sasl.oauthbearer.method=default":                          "unsigned token",
 		iamOptions + `awsRoleArn="r" awsRoleSecretAccessKey="SECRET";`:              "awsRoleSecretAccessKey",
 		iamOptions + `awsRoleArn="r" awsProfileName="p";`:                           "both awsProfileName and awsRoleArn",
+		iamOptions + `awsRoleArn=arn:aws:iam::1:role/x;`:                            "slash outside quotes",
 		iamOptions + `awsProfileName="";`:                                           "is empty",
 		iamOptions + `awsAddDefaultProviders=false;`:                                "awsAddDefaultProviders",
 		iamOptions + ";\nsasl.client.callback.handler.class=com.example.Vault":      "com.example.Vault",

@@ -16,6 +16,7 @@ type OAuth struct {
 	EncodesCredentials     bool       // they are URL-encoded in the Authorization header, as RFC 6749 demands
 	Form                   url.Values // the token request's scope and audience
 	CA                     Store      // verifies TokenURL
+	CASetting              string     // where the file's client takes that CA from
 
 	Extensions map[string]string
 	Source     Place // names TokenFile or TokenURL
@@ -105,6 +106,7 @@ func (r *reader) readJavaOAuth() *OAuth {
 	o.ClientSecret = valueOf(keySecret, "clientSecret")
 	o.EncodesCredentials = strings.EqualFold(r.propertyValue(oauthPrefix+"header.urlencode"), "true")
 	o.CA = r.readTokenTrustStore(options, "ssl.")
+	o.CASetting = "the option ssl.truststore.location of " + keyJAAS
 
 	scope := valueOf(keyScope, "scope")
 	if o.EncodesCredentials {
@@ -128,6 +130,7 @@ func (r *reader) readLibrdkafkaOAuth() *OAuth {
 		ClientSecret: r.lastAliasValue(oauthPrefix+"client.secret", keySecret),
 		Form:         r.parseScope(keyScope, r.propertyValue(keyScope)),
 		CA:           r.readLibrdkafkaTokenCA(),
+		CASetting:    "https.ca.location",
 		Source:       r.placeOf(keyTokenURL),
 	}
 

@@ -62,6 +62,14 @@ func (r *reader) mechanismKey() string {
 	return r.firstKeyWithValue("sasl.mechanism", "sasl.mechanisms")
 }
 
+// yamlForMechanism returns the advice that replaces the file's SASL settings.
+func (r *reader) yamlForMechanism() string {
+	if strings.EqualFold(r.properties[r.mechanismKey()].value, oauthBearer) {
+		return oauthYAML
+	}
+	return passwordYAML
+}
+
 func (r *reader) readPassword(mechanism string) *SASL {
 	if key := r.firstKeyWithValue(keyClientHandler, keyLoginHandler, keyLoginClass); key != "" {
 		r.refuseClass(key, r.orYAML("remove the line, and put the username and the password into "+keyJAAS, passwordYAML))

@@ -47,6 +47,7 @@ func (r *reader) readStrimziOAuth() *OAuth {
 	o.ClientID = options["oauth.client.id"]
 	o.ClientSecret = options["oauth.client.secret"]
 	o.CA = r.readTokenTrustStore(options, "oauth.ssl.")
+	o.CASetting = "the option oauth.ssl.truststore.location of " + keyJAAS
 	o.Form = url.Values{}
 	for _, name := range []string{"scope", "audience"} {
 		if value := options["oauth."+name]; value != "" {
