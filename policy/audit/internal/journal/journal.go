@@ -62,6 +62,9 @@ type Journal struct {
 	arrivals      int       // entries since the last pause; a large one counts as several
 	resumeAt      time.Time // when the last pause ends
 
+	queuedFileBytes    int64   // the part of the file that waits for the sequencer
+	paused, crowdedOut waiters // the two stages of pause.go
+
 	open      map[*policy.Outcome]*Entry
 	undecided map[*policy.Outcome]*Entry // requests that wait for a policy
 	unsaved   map[*policy.Outcome]uint64 // the events of open requests that the file does not have
@@ -130,6 +133,9 @@ func (j *Journal) newInternalEntry(record []byte) *Entry {
 // still owns the entry.
 func (j *Journal) Intend(request *policy.Outcome, e *Entry) error {
 	j.mu.Lock()
+	defer j.mu.Unlock()
+
+	hasWaited := j.waitWhileCrowded()
 	err := j.records.addWithinQuota(e, responseReserveBytes)
 	if j.eraseUndecidedRequestEntry(request) && err != nil { // that has made room
 		err = j.records.addWithinQuota(e, responseReserveBytes)
@@ -138,11 +144,8 @@ func (j *Journal) Intend(request *policy.Outcome, e *Entry) error {
 		j.open[request] = e
 	}
 
-	pause := j.takeBackpressureDelay()
-	j.mu.Unlock()
-
-	if pause > 0 {
-		j.awaitSequencerCatchUp(pause)
+	if pause := j.takeBackpressureDelay(); pause > 0 && !hasWaited {
+		j.awaitRelease(&j.paused, pause)
 	}
 	return err
 }
@@ -259,6 +262,8 @@ func (j *Journal) Drop(e *Entry, events *tally.Tally) {
 // enqueueLocked queues an entry. The caller holds j.mu.
 func (j *Journal) enqueueLocked(e *Entry, size int64) {
 	e.memoryGrant = j.memory.Charge(e.Owner, size)
+	e.queuedFileBytes = int64(len(e.blocks)) * blockSize
+	j.queuedFileBytes += e.queuedFileBytes
 	j.queue.push(e)
 	j.arrivals += min(1+len(e.Data)/inlineEntryBytes, pauseEvery)
 	if j.wakeAtEntries > 0 && j.shouldWakeSequencer(int(j.wakeAtEntries)) {
@@ -364,6 +369,7 @@ func (j *Journal) MarkSequenced(entries []*Entry) {
 
 	for _, e := range entries {
 		j.memory.Return(e.memoryGrant)
+		j.queuedFileBytes -= e.queuedFileBytes
 		switch {
 		case len(e.blocks) > 0:
 			j.records.writeLastSeq(e)
@@ -375,6 +381,8 @@ func (j *Journal) MarkSequenced(entries []*Entry) {
 			free.add(e)
 		}
 	}
+
+	j.releaseWaitersIfCaughtUp()
 }
 
 // MarkHandedToSinks says that the sinks' cursors have the lines of all entries that were taken, except for the given

@@ -2,7 +2,13 @@ package journal
 
 import "time"
 
-// This file slows the connections while the sequencer is behind.
+// This file slows the connections while the sequencer is behind. The sequencer waits for no sink, so that happens only
+// while the processor is the limit. There are two stages:
+//
+//   - Some intents pause, in proportion to the queue. That is enough for a few busy connections, and costs the others
+//     little.
+//   - Many members can still outrun a sequencer that has to share its processor with all of them. So while the queue
+//     crowds the file, every intent waits.
 
 const (
 	// While the sequencer is behind, an intent pauses after each pauseEvery entries of the usual size. The pause lasts
@@ -12,29 +18,84 @@ const (
 	// maxPause limits the wait of one intent, including that for the pauses of others. Its records stay locked
 	// meanwhile.
 	maxPause = 250 * time.Millisecond
-	// pauseStep is how often an intent that waits checks whether the sequencer has caught up.
-	pauseStep = 2 * time.Millisecond
+	// The queue may take one part in crowdedParts of the room that it has. The rest is for the deliveries of the requests
+	// that are on their way, which cannot wait.
+	crowdedParts = 4
 )
 
-// awaitSequencerCatchUp waits until the sequencer has caught up, but no longer than a pause.
-func (j *Journal) awaitSequencerCatchUp(maxWait time.Duration) {
-	end := time.Now().Add(maxWait)
-	for left := maxWait; left > 0 && j.isSequencerBehind(); left = time.Until(end) {
-		time.Sleep(min(left, pauseStep))
+// waiters are the intents that wait for one condition. The Journal's lock guards it.
+type waiters struct {
+	released chan struct{} // nil while nobody waits
+}
+
+// join returns a channel that the next release closes.
+func (w *waiters) join() <-chan struct{} {
+	if w.released == nil {
+		w.released = make(chan struct{})
+	}
+	return w.released
+}
+
+func (w *waiters) release() {
+	close(w.released)
+	w.released = nil
+}
+
+// awaitRelease waits without j.mu, which the caller holds. It reports whether the release came in time.
+func (j *Journal) awaitRelease(w *waiters, maxWait time.Duration) bool {
+	released := w.join()
+	j.mu.Unlock()
+	defer j.mu.Lock()
+
+	timer := time.NewTimer(maxWait)
+	defer timer.Stop()
+	select {
+	case <-released:
+		return true
+	case <-timer.C:
+		return false
 	}
 }
 
-// isSequencerBehind reports whether the queue is so long that connections are slowed.
-func (j *Journal) isSequencerBehind() bool {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	return j.memory.Used() > j.pauseAtBytes
+// releaseWaitersIfCaughtUp follows each batch of the sequencer. The caller holds j.mu.
+func (j *Journal) releaseWaitersIfCaughtUp() {
+	if j.paused.released != nil && j.memory.Used() <= j.pauseAtBytes {
+		j.paused.release()
+	}
+	if j.crowdedOut.released != nil && !j.isCrowded() {
+		j.crowdedOut.release()
+	}
 }
 
-// takeBackpressureDelay slows the connections in proportion to the queue, so that they cannot outrun the sequencer. The
-// sequencer waits for no sink, so the queue grows only while the processor is the limit. Deliveries count too, because
-// one request can cause dozens. Pauses follow each other, because requests that have waited for a policy each come on a
-// goroutine of their own. The caller holds j.mu.
+// isCrowded reports whether the queue takes too much of the memory, or of the part of the file that the requests in
+// flight leave. A queue for which the sequencer would not even wake up crowds nothing. The caller holds j.mu.
+func (j *Journal) isCrowded() bool {
+	if j.memory.Used() <= j.pauseAtBytes/2 {
+		return false
+	}
+	room := j.records.quota.Limit - j.records.quota.Used() + j.queuedFileBytes
+	return j.queuedFileBytes > room/crowdedParts || j.memory.Used() > j.memory.Limit/2
+}
+
+// waitWhileCrowded reports whether it has waited. The caller holds j.mu.
+func (j *Journal) waitWhileCrowded() (hasWaited bool) {
+	if !j.isCrowded() {
+		return false
+	}
+
+	// After a release, the intents that run first may crowd the file again.
+	deadline := time.Now().Add(maxPause)
+	for j.awaitRelease(&j.crowdedOut, time.Until(deadline)) {
+		if !j.isCrowded() {
+			break
+		}
+	}
+	return true
+}
+
+// takeBackpressureDelay returns the pause of an intent. Deliveries count too, because one request can cause dozens.
+// Pauses follow each other, because requests that have waited for a policy each come on a goroutine of their own. The
+// caller holds j.mu.
 func (j *Journal) takeBackpressureDelay() time.Duration {
 	excess := j.memory.Used() - j.pauseAtBytes
 	if excess <= 0 {

@@ -37,44 +37,65 @@ func entryOf(owner fair.Owner) *Entry {
 // A member of many partitions causes an entry for each with every fetch, and with a policy that waits, each member has
 // its own goroutine. Together they must not fill the journal while the sequencer gets little processor time.
 func TestMembersDoNotOutrunTheSequencer(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		const members, partitions, requests = 64, 24, 20
-		j := newJournal(t)
-		member := fair.Owner{Confirmed: true}
-		var all sync.WaitGroup
-		for range members {
-			all.Go(func() {
-				for range requests {
-					request := new(policy.Outcome)
-					if err := j.Intend(request, entryOf(member)); err != nil {
-						t.Error(err)
-						return
+	for name, c := range map[string]struct {
+		members, inFlight int
+		timePerRequest    time.Duration // of the sequencer
+	}{
+		"busy":                    {members: 64, timePerRequest: time.Millisecond},
+		"starved":                 {members: 64, timePerRequest: 3500 * time.Microsecond},
+		"many members":            {members: 200, timePerRequest: time.Millisecond},
+		"many requests in flight": {members: 32, inFlight: 14_000, timePerRequest: time.Millisecond},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				j := newJournal(t)
+				for i := range c.inFlight {
+					if err := j.Intend(new(policy.Outcome), entryOf(fair.Owner{Connection: strconv.Itoa(i), Confirmed: true})); err != nil {
+						t.Fatal(err)
 					}
-					j.Complete(request, []byte{0}, true)
-					for range partitions {
-						j.Add(nil, entryOf(member))
-					}
-					time.Sleep(5 * time.Millisecond) // the policy
 				}
+				overloadSequencer(t, j, c.members, c.timePerRequest)
 			})
-		}
+		})
+	}
+}
 
-		for left := members * requests * (partitions + 1); left > 0 && !t.Failed(); {
-			time.Sleep(time.Millisecond)
-			taken := j.Take(make([]*Entry, 0, partitions), nil)
-			left -= len(taken)
-			j.MarkSequenced(taken)
-			j.Settle(0)
-		}
-		all.Wait()
-	})
+func overloadSequencer(t *testing.T, j *Journal, members int, timePerRequest time.Duration) {
+	const partitions, requests = 24, 2500
+	var all sync.WaitGroup
+	for i := range members {
+		member := fair.Owner{Connection: "member " + strconv.Itoa(i), Confirmed: true}
+		all.Go(func() {
+			for range requests / members {
+				request, startedAt := new(policy.Outcome), time.Now()
+				if err := j.Intend(request, entryOf(member)); err != nil || time.Since(startedAt) > maxPause {
+					t.Errorf("got %v after %v, want an intent within %v", err, time.Since(startedAt), maxPause)
+					return
+				}
+				j.Complete(request, []byte{0}, true)
+				for range partitions {
+					j.Add(nil, entryOf(member))
+				}
+				time.Sleep(5 * time.Millisecond) // the policy
+			}
+		})
+	}
+
+	for left := requests / members * members * (partitions + 1); left > 0 && !t.Failed(); {
+		time.Sleep(timePerRequest)
+		taken := j.Take(make([]*Entry, 0, partitions+1), nil)
+		left -= len(taken)
+		j.MarkSequenced(taken)
+		j.Settle(0)
+	}
+	all.Wait()
 }
 
 // All clients share the pauses, so those without rights must not be able to prolong them at will.
 func TestStrangersCannotStopAMember(t *testing.T) {
 	for name, c := range map[string]struct{ catchesUpAfter, longest time.Duration }{
 		"the sequencer stays behind": {time.Second, maxPause},
-		"the sequencer catches up":   {10 * time.Millisecond, 10*time.Millisecond + pauseStep},
+		"the sequencer catches up":   {10 * time.Millisecond, 10 * time.Millisecond},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
