@@ -45,6 +45,7 @@ func TestQueries(t *testing.T) {
 	}
 
 	t.Run("ClickHouse", func(t *testing.T) { compareViewsWithReport(t, files) })
+	t.Run("ClickHouse's records", func(t *testing.T) { compareRecordsWithExplain(t, files) })
 
 	left := maps.Clone(answers)
 	for _, q := range question.FindAllStringSubmatch(string(page), -1) {

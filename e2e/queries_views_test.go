@@ -17,34 +17,67 @@ import (
 	"github.com/ackproxy/ackproxy/internal/testkit/testenv"
 )
 
-// askViews loads the log in a folder into ClickHouse, and returns the rows of the views pods and hold_times as CSV.
-// All statements are those of deploy/clickhouse/README.md.
-func askViews(t *testing.T, folder string) (pods, holds []string) {
+// clickHouse is a database with the statements of deploy/clickhouse.
+type clickHouse struct {
+	testing.TB
+	python, dir string
+	page        string // README.md
+}
+
+func newClickHouse(t testing.TB) *clickHouse {
 	venv, err := kafka.Venv(t.Context(), "clients/chdb/requirements.txt")
 	noError(t, err)
-	read := func(path string) string {
-		text, err := os.ReadFile(path)
-		noError(t, err)
-		return string(text)
-	}
-	tables, _, _ := strings.Cut(read("../deploy/clickhouse/tables.sql"), "-- RawBLOB") // the rest reads a topic
-	page := read("../deploy/clickhouse/README.md")
-	load := regexp.MustCompile(`INSERT INTO ackproxy.*\n`).FindString(page)
-	load = strings.Replace(load, "audit.jsonl", filepath.Join(folder, "audit.jsonl"), 1)
-	queries := regexp.MustCompile(`SELECT \* FROM ackproxy.*`).FindAllString(strings.ReplaceAll(page, "INTERVAL 1 DAY", "INTERVAL 50 YEAR"), -1)
-	// The logs of some tests have a fixed date.
-	tables = regexp.MustCompile(`\nTTL .*;`).ReplaceAllString(tables, ";")
-	const separator = `"hold times"` + "\n"
+	c := &clickHouse{TB: t, python: venv + "/bin/python", dir: t.TempDir()}
+	c.page = c.read("README.md")
+	return c
+}
 
-	cmd := exec.CommandContext(t.Context(), venv+"/bin/python", "clients/chdb/test_tables.py", dir(t), "SELECT 1",
-		strings.Replace(queries[0], "until = now()", "until = now() + 60", 1), "SELECT 'hold times'",
-		strings.Replace(queries[1], "until = now()", "until = now() + 60", 1))
-	cmd.Stdin = strings.NewReader(tables + read("../deploy/clickhouse/views.sql") + load)
-	cmd.Stderr = t.Output()
+func (c *clickHouse) read(name string) string {
+	text, err := os.ReadFile("../deploy/clickhouse/" + name)
+	noError(c, err)
+	return string(text)
+}
+
+// schema returns the tables without the topic and the TTL, since the logs of some tests have a fixed date, and the views.
+func (c *clickHouse) schema() string {
+	tables, _, _ := strings.Cut(c.read("tables.sql"), "-- RawBLOB")
+	return regexp.MustCompile(`\nTTL .*;`).ReplaceAllString(tables, ";") + c.read("views.sql")
+}
+
+// fromPage returns the statement of the README that begins with a text, for all time.
+func (c *clickHouse) fromPage(start string) string {
+	statement := regexp.MustCompile(regexp.QuoteMeta(start) + `[^"\n]*`).FindString(c.page)
+	if statement == "" {
+		c.Fatalf("the page has no statement %q", start)
+	}
+	return strings.NewReplacer("INTERVAL 1 DAY", "INTERVAL 50 YEAR", "until = now()", "until = now() + 60").Replace(statement)
+}
+
+func (c *clickHouse) load(folder string) string {
+	return strings.Replace(c.fromPage("INSERT INTO"), "audit.jsonl", filepath.Join(folder, "audit.jsonl"), 1) + "\n"
+}
+
+// run runs statements, and returns the result of each query as CSV.
+func (c *clickHouse) run(statements string, queries ...string) []string {
+	const separator = "next result"
+	args := []string{"clients/chdb/test_tables.py", c.dir, "SELECT 1"}
+	for _, query := range queries {
+		args = append(args, query, "SELECT '"+separator+"'")
+	}
+
+	cmd := exec.CommandContext(c.Context(), c.python, args...)
+	cmd.Stdin = strings.NewReader(statements)
+	cmd.Stderr = c.Output()
 	out, err := cmd.Output()
-	noError(t, err)
-	before, after, _ := strings.Cut(string(out), separator)
-	return strings.Fields(before), strings.Fields(after)
+	noError(c, err)
+	return strings.Split(string(out), `"`+separator+`"`+"\n")[:len(queries)]
+}
+
+// askViews loads the log in a folder into ClickHouse, and returns the rows of the views pods and hold_times as CSV.
+func askViews(t *testing.T, folder string) (pods, holds []string) {
+	c := newClickHouse(t)
+	results := c.run(c.schema()+c.load(folder), c.fromPage("SELECT * FROM ackproxy.pods"), c.fromPage("SELECT * FROM ackproxy.hold_times"))
+	return strings.Fields(results[0]), strings.Fields(results[1])
 }
 
 // compareViewsWithReport checks that the views of ClickHouse and "ackproxy report" say the same about the log in a folder.

@@ -21,12 +21,12 @@ import (
 
 var (
 	reportBeside = flag.String("beside", "", "another ackproxy program, for BenchmarkBusyLog")
-	reportLines  = flag.Int("lines", 10_000_000, "lines for BenchmarkBusyLog; each takes 1 KB of disk")
+	reportLines  = flag.Int("lines", 10_000_000, "lines for BenchmarkBusyLog and BenchmarkClickHouseRecord; each takes 1 KB of disk")
 )
 
 // writeBusyLog writes the log of 20 groups with two pods each. They get 2,000 records a second in all, one by one, from 12
 // partitions, and reject 1 %.
-func writeBusyLog(b *testing.B, path string) {
+func writeBusyLog(b *testing.B, path string, lines int) {
 	const groups, partitions, rate = 20, 12, 2000
 	file, err := os.Create(path)
 	noError(b, err)
@@ -34,7 +34,7 @@ func writeBusyLog(b *testing.B, path string) {
 	log := &logtest.Log{To: w}
 	var next [groups][partitions]int64
 	rng := rand.New(rand.NewPCG(1, 1))
-	for i := range *reportLines / 2 {
+	for i := range lines / 2 {
 		group := rng.IntN(groups)
 		m := log.Member(fmt.Sprint("pod-", group, "-", rng.IntN(2)))
 		m.Group = fmt.Sprint("group-", group)
@@ -57,7 +57,7 @@ func BenchmarkBusyLog(b *testing.B) {
 	program, err := gateway.PlainProgram()
 	noError(b, err)
 	path := filepath.Join(b.TempDir(), "audit.jsonl")
-	writeBusyLog(b, path)
+	writeBusyLog(b, path, *reportLines)
 	for _, selection := range []string{"--all", "--group=group-7", "--since=1m"} {
 		b.Run(selection[2:], func(b *testing.B) {
 			measure := func(program, prefix string) (report any) {

@@ -27,6 +27,19 @@ PARTITION BY toYYYYMM(time)
 ORDER BY (share_group, topic, partition, time, stream, seq, hash)
 TTL toDateTime(time) + INTERVAL 400 DAY;
 
+-- The index for finding a record. It has the blocks of 1,024 offsets that a line names. A client can claim any range, so
+-- a line with a very wide range has the block -1 instead, which every search reads.
+ALTER TABLE ackproxy.audit
+    ADD COLUMN IF NOT EXISTS offsets Array(Tuple(first Int64, last Int64)) MATERIALIZED arrayConcat(
+        arrayMap(r -> (r.first, r.last), asked),
+        JSONExtract(line, 'lease', 'ranges', 'Array(Tuple(first Int64, last Int64))'),
+        if(type = 'share.dead_letter', arrayFlatten(arrayMap(d -> d.ranges,
+            JSONExtract(line, 'dead_letters', 'Array(Tuple(ranges Array(Tuple(first Int64, last Int64))))'))), [])),
+    ADD COLUMN IF NOT EXISTS offset_blocks Array(UInt64) MATERIALIZED arrayMap(block -> cityHash64(partition, toInt64(block)),
+        arrayDistinct(arrayFlatten(arrayMap(r -> if(r.first >= 0 AND r.last >= r.first AND r.last - r.first < 100000,
+            range(intDiv(r.first, 1024), intDiv(r.last, 1024) + 1), [-1]), offsets)))),
+    ADD INDEX IF NOT EXISTS by_offset offset_blocks TYPE bloom_filter(0.0001) GRANULARITY 1;
+
 -- Records that are no audit lines, or have a newer version.
 CREATE TABLE IF NOT EXISTS ackproxy.skipped (partition UInt64, offset UInt64, line String)
 ENGINE = ReplacingMergeTree ORDER BY (partition, offset);

@@ -1,4 +1,52 @@
--- The tables of "ackproxy report", for logs beyond one machine. Run tables.sql first. Each view takes a time range:
+-- Views for logs beyond one machine. Run tables.sql first.
+
+-- The events about one record, in every group. It needs no time range, because it uses the index by_offset.
+CREATE OR REPLACE VIEW ackproxy.record AS
+WITH
+    {offset:Int64} AS wanted,
+    'Array(Tuple(first Int64, last Int64, type String, superseded Bool))' AS ack_ranges,
+    if(JSONExtractString(line, 'ack', 'forwarded') = 'same', asked, JSONExtract(line, 'ack', 'forwarded', ack_ranges)) AS forwarded,
+    JSONExtract(line, if(type = 'share.ack', 'ack', 'lease'), if(type = 'share.ack', 'delivery', 'ranges'),
+        'Array(Tuple(first Int64, last Int64, count Int32))') AS deliveries,
+    JSONExtract(line, 'dead_letters', 'Array(Tuple(topic String, ranges Array(Tuple(first Int64, last Int64))))') AS dead_letters
+SELECT
+    time, share_group, type, proxy, client_id,
+    arrayFirst(r -> wanted BETWEEN r.first AND r.last, deliveries).count AS delivery_count,
+    arrayFirst(r -> wanted BETWEEN r.first AND r.last AND NOT r.superseded, asked).type AS ack_asked,
+    arrayFirst(r -> wanted BETWEEN r.first AND r.last AND NOT r.superseded, forwarded).type AS ack_sent,
+    verdict, error,
+    JSONExtractString(line, 'lease', 'reason') AS reason,
+    arrayFirst(d -> arrayExists(r -> wanted BETWEEN r.first AND r.last, d.ranges), dead_letters).topic AS dead_letter_topic,
+    topic_id, line
+FROM (
+    SELECT * FROM ackproxy.audit
+    -- An event can lack the topic's name. It counts if another event of the record has the name and the same id.
+    PREWHERE topic IN ({topic:String}, '') AND partition = {partition:Int32}
+        AND hasAny(offset_blocks, [cityHash64({partition:Int32}, intDiv({offset:Int64}, 1024)), cityHash64({partition:Int32}, toInt64(-1))])
+        AND arrayExists(r -> {offset:Int64} BETWEEN r.first AND r.last, offsets)
+    QUALIFY max(topic != '') OVER (PARTITION BY topic_id)
+    LIMIT 1 BY stream, seq, hash
+)
+ORDER BY time, stream, seq;
+
+-- The lines of a time range, as input for "ackproxy report" and "ackproxy explain". Proxies do not number their lines in the
+-- order of time, and a hole would look like a loss. So each proxy's lines run from its first to its last in the range.
+CREATE OR REPLACE VIEW ackproxy.lines AS
+WITH (
+    SELECT mapFromArrays(groupArray(toString(stream)), groupArray((first, last)))
+    FROM (
+        SELECT stream, min(seq) AS first, max(seq) AS last FROM ackproxy.audit
+        WHERE time >= {since:DateTime64(6)} AND time < {until:DateTime64(6)}
+        GROUP BY stream
+    )
+) AS stretches
+SELECT line FROM ackproxy.audit
+PREWHERE time BETWEEN {since:DateTime64(6)} - INTERVAL 1 DAY AND {until:DateTime64(6)} + INTERVAL 1 DAY
+    AND seq BETWEEN stretches[toString(stream)].1 AND stretches[toString(stream)].2
+ORDER BY stream, seq
+LIMIT 1 BY stream, seq, hash;
+
+-- The other views are the tables of "ackproxy report". Each takes a time range:
 --   SELECT * FROM ackproxy.pods(since = now() - INTERVAL 1 DAY, until = now())
 -- A delivery belongs to the range in which it began. Lines up to an hour after the range say how it ended.
 -- Only deliveries and acknowledgements of delivered records count, so a client without rights adds nothing.
