@@ -19,7 +19,8 @@ import (
 var setups = map[string]peer.Setup{"off": peer.Nothing, "metrics": peer.Metrics, "audit": peer.Audit}
 
 // peerNames are the contenders that -peers can name.
-var peerNames = []string{peer.DirectName, "haproxy", "kroxylicious", "ackproxy", "ackproxy-metrics", "ackproxy-audit", "ackproxy-dlq", "haproxy-tls", "ackproxy-tls"}
+var peerNames = []string{peer.DirectName, "haproxy", "kroxylicious", "ackproxy", "ackproxy-metrics", "ackproxy-audit", "ackproxy-dlq",
+	"haproxy-tls", "kroxylicious-tls", "ackproxy-tls", "ackproxy-audit-tls"}
 
 // find finds the chosen contenders. It reports missing ones, here and in the report.
 func (b *bench) find(ctx context.Context) error {
@@ -52,7 +53,7 @@ func (b *bench) findVariants() error {
 	for _, v := range b.variants {
 		for _, setup := range b.setups {
 			p, err := b.ackproxyPeer(v[0], v[1], setup)
-			if strings.Contains(b.peersOptions.peers, "-tls") {
+			if b.securesVariants {
 				p, err = peer.Secured(p, err)
 			}
 			if err != nil {
@@ -87,10 +88,9 @@ func (b *bench) findPeer(ctx context.Context, name string) (*peer.Peer, error) {
 		return peer.HAProxy()
 	case "kroxylicious":
 		return peer.Kroxylicious(ctx, false, fenced())
-	case "haproxy-tls":
-		return peer.Secured(peer.HAProxy())
-	case "ackproxy-tls":
-		return peer.Secured(peer.Ackproxy("ackproxy", b.ackproxy, peer.Nothing))
+	}
+	if plain, isSecured := strings.CutSuffix(name, "-tls"); isSecured && slices.Contains(peerNames, name) {
+		return peer.Secured(b.findPeer(ctx, plain))
 	}
 	for _, setup := range []peer.Setup{peer.Nothing, peer.Metrics, peer.Audit, peer.DLQ} {
 		if name == "ackproxy"+setup.Suffix() {

@@ -105,6 +105,13 @@ func (h *headline) openBacklog(ctx context.Context, b *javaBacklog, contenders [
 		if err := h.cluster.ShareGroup(ctx, p.Name, nil); err != nil {
 			return err
 		}
+		if p.Name == ownLetters { // it follows HAProxy in the list
+			via := b.groups["haproxy"].via
+			member := java.Member{Bootstrap: via.Addr, Group: p.Name, Topic: frames.Topic, DLQTopic: lettersTopic}
+			b.groups[p.Name] = &javaGroup{via: via, member: member}
+			continue
+		}
+
 		upstream := h.cluster.Bootstrap()
 		if p.Build == "" { // it does not change the addresses in answers
 			upstream = h.cluster.Nodes[0].RelayTarget()

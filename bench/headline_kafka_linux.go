@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -32,6 +33,11 @@ func (h *headline) realBroker(ctx context.Context, extend time.Duration) error {
 	}
 	h.report.Peers = append(h.report.Peers, report.Peer{Name: sink.Name, Title: sink.Title, Version: sink.Version})
 	h.peers = append(h.peers, sink)
+	if !h.skips("kafka") && slices.ContainsFunc(h.peers, func(p *peer.Peer) bool { return p.Name == "haproxy" }) {
+		own := &peer.Peer{Name: ownLetters, Title: "HAProxy, with an application that produces its own dead letters"}
+		h.report.Peers = append(h.report.Peers, report.Peer{Name: own.Name, Title: own.Title})
+		h.peers = append(h.peers, own)
+	}
 	if err := h.boot(ctx); err != nil {
 		return err
 	}

@@ -19,14 +19,14 @@ import (
 )
 
 const headlineUsage = `Measure the default configuration in one run of about 15 minutes: with a queue that keeps up, with a Java member's requests and the policy dlq,
-with a real broker, beside HAProxy and Kroxylicious, with large answers, beside a flood, and as a sidecar. Run "go run ./bench install" first.
+with a real broker, beside HAProxy and Kroxylicious, with large answers, with Produce and Fetch, beside a flood, and as a sidecar. Run "go run ./bench install" first.
 
   go run ./bench headline
   go run ./bench headline -variant old=/tmp/ackproxy-old -json headline.json
   go run ./bench headline -parts queue -rates 200`
 
 const (
-	usualParts = "queue,dlq,kafka,saturated,large,flood,sidecar"
+	usualParts = "queue,dlq,kafka,saturated,large,plain,flood,sidecar"
 	allParts   = usualParts + ",members"
 )
 
@@ -68,8 +68,11 @@ func (h *headline) parse(args []string) error {
 		}
 	}
 	h.warm, h.peersOptions.peers, h.setups = 100*time.Millisecond, "haproxy,ackproxy-audit", []peer.Setup{peer.Audit}
-	if !h.skips("saturated") {
+	if !h.skips("saturated") || !h.skips("plain") {
 		h.peersOptions.peers += ",kroxylicious"
+	}
+	if !h.skips("plain") {
+		h.peersOptions.peers += ",haproxy-tls,kroxylicious-tls,ackproxy-audit-tls"
 	}
 	if !h.skips("flood") || !h.skips("queue") {
 		h.peersOptions.peers += "," + peer.DirectName

@@ -11,6 +11,9 @@ import (
 const (
 	audited     = "ackproxy-audit"
 	withLetters = "ackproxy-dlq"
+
+	// ownLetters is HAProxy, with a member that produces its own dead letters.
+	ownLetters = "haproxy-own-dlq"
 )
 
 // headlineLoad is a workload of the headline, with the rows that it gives.
@@ -26,6 +29,8 @@ func (h *headline) loads() []headlineLoad {
 		{"saturated", "ack-256", append(h.againstAll("ack-256", peer.Audit), kroxyliciousRow("ack-256"))},
 		{"saturated", "member-100", append(h.againstAll("member-100", peer.Audit), kroxyliciousRow("member-100"))},
 		{"large", "member-100k", h.againstAll("member-100k", peer.Audit)},
+		{"plain", "produce-16", plainRows("produce-16")},
+		{"plain", "fetch-4", plainRows("fetch-4")},
 		{"flood", floodName, h.floodRows()},
 	}
 }
@@ -37,7 +42,20 @@ func (h *headline) againstAll(workload string, setup peer.Setup) []report.Budget
 	for _, other := range append([]string{"haproxy"}, h.builds(setup)...) {
 		all = append(all, ratio(workload, report.CPURequest, name, other))
 	}
+	for _, other := range h.builds(setup) {
+		all = append(all, secondary(ratio(workload, report.Requests, name, other))...)
+	}
 	return all
+}
+
+// plainRows compares the CPU time for requests outside share groups, with and without TLS.
+func plainRows(workload string) (all []report.Budget) {
+	for _, suffix := range []string{"", "-tls"} {
+		for _, other := range []string{"haproxy", "kroxylicious"} {
+			all = append(all, ratio(workload, report.CPURequest, audited+suffix, other+suffix))
+		}
+	}
+	return secondary(all...)
 }
 
 func kroxyliciousRow(workload string) report.Budget {
@@ -54,7 +72,7 @@ func (h *headline) floodRows() (all []report.Budget) {
 
 // javaRows compares the records/s from a real broker with those through HAProxy.
 func (h *headline) javaRows() (all []report.Budget) {
-	for _, name := range []string{audited, withLetters} {
+	for _, name := range []string{audited, withLetters, ownLetters} {
 		all = append(all, ratio(javaName, report.Records, name, "haproxy"))
 	}
 	for _, name := range append(h.builds(peer.DLQ), "ackproxy-kafka") {

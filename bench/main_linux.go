@@ -4,6 +4,7 @@
 //	go run ./bench            chosen contenders and loads
 //	go run ./bench install    fetch Kroxylicious and Kafka from Maven Central
 //	go run ./bench dlq        memory while the dead-letter cluster is down
+//	go run ./bench kill       audit events after a kill of a saturated proxy
 //	go run ./bench latency    added latency and round trips on real Kafka
 //	go run ./bench sni        one port for all brokers, against one for each
 package main
@@ -23,6 +24,7 @@ var commands = map[string]func(context.Context, []string) error{
 	"dlq":      dlqCommand,
 	"headline": headlineCommand,
 	"install":  installCommand,
+	"kill":     killCommand,
 	"latency":  latencyCommand,
 	"sni":      sniCommand,
 	"_load":    loadRole,

@@ -28,7 +28,7 @@ const peersUsage = `Measure ackproxy beside other proxies, interleaved, in one r
   go run ./bench -peers haproxy,ackproxy -workloads ack-1,ack-16 -with off -variant 'one=env GOMAXPROCS=1 bin/ackproxy'
   go run ./bench -peers haproxy-tls,ackproxy-tls -workloads ack-16,fetch-4
 
-Further commands, each with its own -h: headline, install, dlq, sni.`
+Further commands, each with its own -h: headline, install, dlq, kill, sni.`
 
 const extendUsage = "how long rounds are added, in all, for ratios whose 95 % interval is wider than ±10 %"
 
@@ -37,6 +37,7 @@ type peersOptions struct {
 	peers, workloads string
 	variants         variants
 	setups           []peer.Setup // of each variant
+	securesVariants  bool         // their clients use TLS
 	rounds, conns    int
 	window, warm     time.Duration
 	extend           time.Duration // time for further rounds
@@ -78,6 +79,7 @@ func (o *peersOptions) parse(args []string) error {
 		}
 		o.setups = append(o.setups, setup)
 	}
+	o.securesVariants = strings.Contains(o.peers, "-tls")
 	o.peerWarm = 30 * time.Second
 	if o.rounds < 1 || o.window <= 0 {
 		return misuse{errors.New("-rounds and -window must be above 0")}

@@ -43,6 +43,7 @@ func workloads() []workload {
 		{name: floodName, title: "16 members at 1,000 requests/s in all, beside a client with 1,000 requests in flight", kind: frames.Member100,
 			conns: 16, rate: 1000, flood: 1000, lines: 2},
 		{name: "fetch-4", title: "Fetch of 1 MiB, 4 connections", kind: frames.Fetch, conns: 4},
+		{name: "produce-16", title: "Produce of 16 KiB, 16 connections", kind: frames.Produce, conns: 16},
 	}
 }
 

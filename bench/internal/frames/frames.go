@@ -23,10 +23,11 @@ const (
 	Accept100  Kind = "accept100"  // like Member100, but it accepts all records
 	Java       Kind = "java"       // ShareFetch of a Java member on 24 partitions, with transaction markers and two Rejects
 	Fetch      Kind = "fetch"      // Fetch v17; the answer has 1 MiB of records
+	Produce    Kind = "produce"    // Produce v11 with one batch of 16 KiB, which is the Java producer's batch.size
 )
 
 // Kinds has all kinds.
-var Kinds = []Kind{Ack, Member1, Member100, Member100K, Accept100, Java, Fetch}
+var Kinds = []Kind{Ack, Member1, Member100, Member100K, Accept100, Java, Fetch, Produce}
 
 // The versions of the share APIs in the benchmark. 2 is that of Kafka 4.4. 0 is for proxies that support nothing newer.
 const (
@@ -60,6 +61,8 @@ func Build(k Kind, shareVersion int16) (Pair, error) {
 		return holding(shareVersion, client, javaPartitions()), nil
 	case Fetch:
 		return fetch(client), nil
+	case Produce:
+		return produce(client), nil
 	}
 	return Pair{}, fmt.Errorf("no such kind of exchange: %q", k)
 }

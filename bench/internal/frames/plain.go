@@ -6,7 +6,10 @@ import (
 	"github.com/ackproxy/ackproxy/codec"
 )
 
-const fetchVersion = 17
+const (
+	fetchVersion   = 17
+	produceVersion = 11
+)
 
 // MetadataVersion is the only version of Metadata that the broker stand-in offers.
 const MetadataVersion = 12
@@ -30,6 +33,27 @@ func fetch(client string) Pair {
 	a.Topics = []kmsg.FetchResponseTopic{at}
 	request := newFrame(q.AppendTo(newRequest(codec.KeyFetch, fetchVersion, client)), requestID)
 	return Pair{Key: codec.KeyFetch, Version: fetchVersion, Request: request, Opening: request, Response: newFrame(a.AppendTo(newResponse()), responseID)}
+}
+
+func produce(client string) Pair {
+	partition := kmsg.NewProduceRequestTopicPartition()
+	partition.Partition = 3
+	partition.Records = batch(0, 16, 1<<10)
+	req := kmsg.NewPtrProduceRequest()
+	req.Version = produceVersion
+	req.Acks = -1
+	req.Topics = []kmsg.ProduceRequestTopic{{Topic: Topic, Partitions: []kmsg.ProduceRequestTopicPartition{partition}}}
+
+	result := kmsg.NewProduceResponseTopicPartition()
+	result.Partition = 3
+	result.BaseOffset = 1100
+	resp := kmsg.NewPtrProduceResponse()
+	resp.Version = produceVersion
+	resp.Topics = []kmsg.ProduceResponseTopic{{Topic: Topic, Partitions: []kmsg.ProduceResponseTopicPartition{result}}}
+
+	request := newFrame(req.AppendTo(newRequest(codec.KeyProduce, produceVersion, client)), requestID)
+	response := newFrame(resp.AppendTo(newResponse()), responseID)
+	return Pair{Key: codec.KeyProduce, Version: produceVersion, Request: request, Opening: request, Response: response}
 }
 
 // Versions returns the answer to ApiVersions v3. It offers what a proxy needs to ask for the name of the topic.

@@ -5,6 +5,7 @@
 package java
 
 import (
+	"cmp"
 	"context"
 	_ "embed"
 	"errors"
@@ -29,7 +30,10 @@ type Members struct {
 }
 
 // Member names a member, and says where it consumes.
-type Member struct{ Bootstrap, Group, Topic string }
+type Member struct {
+	Bootstrap, Group, Topic string
+	DLQTopic                string // if it is set, the member produces each record there before it rejects it
+}
 
 // Consumed is what a member has acknowledged in one call of Consume.
 type Consumed struct {
@@ -76,7 +80,7 @@ func (m *Members) ConsumeTogether(ctx context.Context, members []Member, records
 	defer stop()
 	words := []any{records}
 	for _, who := range members {
-		words = append(words, who.Bootstrap, who.Group, who.Topic)
+		words = append(words, who.Bootstrap, who.Group, who.Topic, cmp.Or(who.DLQTopic, "-"))
 	}
 	_, err := fmt.Fprintln(m.input, words...)
 	all := make([]Consumed, len(members))

@@ -38,6 +38,7 @@ const (
       nodeIdRanges:
       - {name: one, start: 0, end: 0}
 `
+	kroxyliciousTLS = "    tls: {key: {certificateFile: %[1]s/tls.crt, privateKeyFile: %[1]s/tls.key}}\n"
 )
 
 // Kroxylicious returns the newest release on Maven Central, from the cache. With install, it is fetched if it is
@@ -62,7 +63,11 @@ func Kroxylicious(ctx context.Context, install, fenced bool) (*Peer, error) {
 		Note:         "share APIs as version 0, since it closes the connection on others; Java's default options",
 		ShareVersion: frames.ShareOldest, Warm: 30 * time.Second,
 		command: func(at Place) (Command, error) {
-			file, err := at.write("kroxylicious.yaml", fmt.Sprintf(kroxyliciousConfig, at.Upstream, at.Listen))
+			config := fmt.Sprintf(kroxyliciousConfig, at.Upstream, at.Listen)
+			if at.TLS {
+				config += fmt.Sprintf(kroxyliciousTLS, at.Dir)
+			}
+			file, err := at.write("kroxylicious.yaml", config)
 			return Command{Args: []string{"java", "-cp", jars + ":" + jars + "/*", "Main", file}}, err
 		}}, nil
 }

@@ -71,6 +71,7 @@ type Running struct {
 
 	process *kafka.Process
 	log     *os.File
+	place   Place
 }
 
 // Secured changes a contender to use TLS with clients.
@@ -100,18 +101,25 @@ func (p *Peer) Start(ctx context.Context, dir string, upstream int) (*Running, e
 			return nil, err
 		}
 	}
+	return p.startAt(ctx, at)
+}
+
+// Restart starts a contender that was stopped, with the same ports and files.
+func (r *Running) Restart(ctx context.Context) (*Running, error) { return r.startAt(ctx, r.place) }
+
+func (p *Peer) startAt(ctx context.Context, at Place) (*Running, error) {
 	c, err := p.command(at)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", p.Name, err)
 	}
-	r := &Running{Peer: p, Upstream: upstream, Addr: fmt.Sprintf("127.0.0.1:%d", port)}
+	r := &Running{Peer: p, Upstream: at.Upstream, Addr: fmt.Sprintf("127.0.0.1:%d", at.Listen), place: at}
 	if p.Audited {
 		r.Audit, r.Admin = at.audit(), at.admin()
 	}
-	if r.log, err = os.Create(filepath.Join(dir, "out")); err != nil {
+	if r.log, err = os.Create(filepath.Join(at.Dir, "out")); err != nil {
 		return nil, err
 	}
-	if r.process, err = kafka.Start(c.Args[0], c.Args[1:], kafka.ProcessOptions{Output: r.log, Env: c.Env, Dir: dir}); err != nil {
+	if r.process, err = kafka.Start(c.Args[0], c.Args[1:], kafka.ProcessOptions{Output: r.log, Env: c.Env, Dir: at.Dir}); err != nil {
 		return nil, errors.Join(fmt.Errorf("%s: %w", p.Name, err), r.log.Close())
 	}
 	r.PID = r.process.PID()
