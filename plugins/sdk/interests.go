@@ -1,11 +1,8 @@
 package sdk
 
 import (
-	"errors"
-
 	"github.com/ackproxy/ackproxy/plugins/internal/wire"
 	policyv1 "github.com/ackproxy/ackproxy/plugins/pluginpb/ackproxy/policy/v1"
-	"github.com/ackproxy/ackproxy/policy"
 )
 
 // Interests says what a plugin wants to get. A policy or an observer declares them with a method, which is called once:
@@ -26,17 +23,6 @@ type Interests struct {
 	Lapses bool
 }
 
-type (
-	deliveryObserver interface {
-		policy.Observer
-		Delivered(*policy.Delivery)
-	}
-	lapseObserver interface {
-		policy.Observer
-		Lapsed(*policy.Lapse)
-	}
-)
-
 // readInterests returns an error if the plugin lacks a method that its interests need.
 func (roles *pluginRoles) readInterests() error {
 	declarer, ok := roles.instance.(interface{ Interests() Interests })
@@ -45,16 +31,16 @@ func (roles *pluginRoles) readInterests() error {
 	}
 
 	interests := declarer.Interests()
+	if err := wire.CheckObserver(roles.observer, interests.Deliveries, interests.Lapses); err != nil {
+		return err
+	}
+
 	roles.ackTypes = interests.AckTypes
 	if interests.Deliveries {
-		if roles.deliveries, ok = roles.observer.(deliveryObserver); !ok {
-			return errors.New("Interests.Deliveries needs the methods Observe(*policy.Outcome) and Delivered(*policy.Delivery)")
-		}
+		roles.deliveries = roles.observer.(wire.DeliveryObserver)
 	}
 	if interests.Lapses {
-		if roles.lapses, ok = roles.observer.(lapseObserver); !ok {
-			return errors.New("Interests.Lapses needs the methods Observe(*policy.Outcome) and Lapsed(*policy.Lapse)")
-		}
+		roles.lapses = roles.observer.(wire.LapseObserver)
 	}
 	return nil
 }

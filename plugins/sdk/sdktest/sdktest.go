@@ -43,9 +43,14 @@ type Request struct {
 // result has one piece for each record, which says what the broker gets. The error is from the policy, or says why
 // its verdict is not valid. A request without any of the policy's sdk.Interests.AckTypes skips the decision.
 func (r Request) Send(p policy.Policy) ([]policy.Piece, error) {
+	interests, err := interestsOf(p)
+	if err != nil {
+		return nil, err
+	}
+
 	chain, err := policy.NewChain(policy.Member{
 		Policy:  p,
-		Filter:  wire.AckTypes(interestsOf(p).AckTypes),
+		Filter:  wire.AckTypes(interests.AckTypes),
 		Timeout: time.Minute, // a test must pass on a busy machine
 	})
 	if err != nil {
@@ -84,6 +89,10 @@ func (r Request) Send(p policy.Policy) ([]policy.Piece, error) {
 
 // Observe shows an observer the outcome of the request, about which no policy has decided.
 func (r Request) Observe(observer policy.Observer) error {
+	if _, err := interestsOf(observer); err != nil {
+		return err
+	}
+
 	o, err := r.buildOutcome()
 	if err != nil {
 		return err
@@ -97,8 +106,13 @@ func (r Request) Observe(observer policy.Observer) error {
 // Deliver shows an observer the delivery of the records. It returns an error if a proxy would not do that, because the
 // observer has not asked for deliveries.
 func (r Request) Deliver(observer policy.Observer) error {
-	receiver, ok := observer.(interface{ Delivered(*policy.Delivery) })
-	if !ok || !interestsOf(observer).Deliveries {
+	interests, err := interestsOf(observer)
+	if err != nil {
+		return err
+	}
+
+	receiver, ok := observer.(wire.DeliveryObserver)
+	if !ok || !interests.Deliveries {
 		return errors.New("sdktest: the observer needs a method Delivered, and a method Interests that sets Deliveries")
 	}
 
@@ -113,15 +127,20 @@ func (r Request) Deliver(observer policy.Observer) error {
 // Lapse shows an observer that the delivery of the records has ended without an acknowledgement. It returns an error if
 // a proxy would not do that, because the observer has not asked for lapses.
 func (r Request) Lapse(observer policy.Observer, why policy.LapseReason) error {
-	receiver, ok := observer.(interface{ Lapsed(*policy.Lapse) })
-	if !ok || !interestsOf(observer).Lapses {
+	interests, err := interestsOf(observer)
+	if err != nil {
+		return err
+	}
+
+	receiver, ok := observer.(wire.LapseObserver)
+	if !ok || !interests.Lapses {
 		return errors.New("sdktest: the observer needs a method Lapsed, and a method Interests that sets Lapses")
 	}
 
 	now := time.Now()
 	deliveredAt := now
 	if why == policy.LockExpired {
-		deliveredAt = now.Add(-lockDuration)
+		deliveredAt = now.Add(-lockDuration - lapseDelay)
 	}
 
 	delivery, err := r.buildDelivery(deliveredAt)
@@ -132,14 +151,25 @@ func (r Request) Lapse(observer policy.Observer, why policy.LapseReason) error {
 	return nil
 }
 
-func interestsOf(instance any) sdk.Interests {
-	if declarer, ok := instance.(interface{ Interests() sdk.Interests }); ok {
-		return declarer.Interests()
+// interestsOf returns an error for interests with which the plugin would not start.
+func interestsOf(instance any) (sdk.Interests, error) {
+	declarer, ok := instance.(interface{ Interests() sdk.Interests })
+	if !ok {
+		return sdk.Interests{}, nil
 	}
-	return sdk.Interests{}
+
+	interests := declarer.Interests()
+	if err := wire.CheckObserver(instance, interests.Deliveries, interests.Lapses); err != nil {
+		return interests, err
+	}
+	_, err := wire.AckTypesToProto(interests.AckTypes)
+	return interests, err
 }
 
-const lockDuration = 30 * time.Second
+const (
+	lockDuration = 30 * time.Second
+	lapseDelay   = 2 * time.Second // a proxy reports an expired lock this long after its end
+)
 
 func (r Request) buildDelivery(at time.Time) (*policy.Delivery, error) {
 	if len(r.Records) == 0 {

@@ -53,3 +53,50 @@ func TestCallsFollowInterests(t *testing.T) {
 		}
 	}
 }
+
+type lapseRecorder struct {
+	recorder
+	lapse *policy.Lapse
+}
+
+func (p *lapseRecorder) Lapsed(l *policy.Lapse) { p.lapse = l }
+
+// The guide finds expired locks by comparing the two times.
+func TestExpiredLockEndsBeforeItsLapse(t *testing.T) {
+	request := Request{Topic: "orders", Records: []Record{{Offset: 1}}}
+	for why, want := range map[policy.LapseReason]bool{policy.LockExpired: true, policy.ConnectionClosed: false} {
+		p := &lapseRecorder{recorder: recorder{interests: sdk.Interests{Lapses: true}}}
+		if err := request.Lapse(p, why); err != nil {
+			t.Fatal(err)
+		}
+		if got := p.lapse.Acquired[0].LockUntil.Before(p.lapse.At); got != want {
+			t.Errorf("%v: the lock has ended before the lapse: got %t, want %t", why, got, want)
+		}
+	}
+}
+
+// plainObserver has neither Delivered nor Lapsed.
+type plainObserver struct {
+	policy.Policy
+	interests sdk.Interests
+}
+
+func (plainObserver) Observe(*policy.Outcome)    {}
+func (p plainObserver) Interests() sdk.Interests { return p.interests }
+
+func TestInvalidInterests(t *testing.T) {
+	request := Request{Topic: "orders", Records: []Record{{Offset: 1, Type: policy.Accept}}}
+	for want, interests := range map[string]sdk.Interests{
+		"Interests.AckTypes has 9":   {AckTypes: []int8{9}},
+		"Interests.Deliveries needs": {Deliveries: true},
+		"Interests.Lapses needs":     {Lapses: true},
+	} {
+		p := plainObserver{Policy: &recorder{}, interests: interests}
+		_, sendErr := request.Send(p)
+		for _, err := range []error{sendErr, request.Observe(p), request.Deliver(p), request.Lapse(p, policy.LockExpired)} {
+			if err == nil || !strings.Contains(err.Error(), want) {
+				t.Errorf("%+v: got error %v, want %q", interests, err, want)
+			}
+		}
+	}
+}
