@@ -64,11 +64,12 @@ func (t *trial) Lapsed(l *policy.Lapse) {
 }
 
 func (t *trial) runLapseSamples(ctx context.Context, limits *policy.DeliveryLimits) {
-	if t.traffic.deliveries == 0 { // the proxy sees no delivery
+	r := t.report
+	if t.traffic.deliveries == 0 {
+		r.EventsSkipped = true
 		return
 	}
 
-	r := t.report
 	for _, s := range lapseSamples {
 		if err := t.deliverAndLapse(ctx, s); err != nil {
 			r.addProblem("%s: %v", s.name, err)

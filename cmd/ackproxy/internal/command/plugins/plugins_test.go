@@ -233,12 +233,12 @@ func TestSignalWhileStarting(t *testing.T) {
 
 func TestPluginsCheckShowsDeliveriesAndLapses(t *testing.T) {
 	path, sum := clitest.PluginFile(t)
-	check := func(settings string) clitest.Result {
+	check := func(deliveryCount, settings string) clitest.Result {
 		return clitest.InProcess(t, "plugins", "check", "--path", path, "--sha256", sum, "--arg", clitest.PluginArg,
-			"--rounds", "1", "--delivery-count", "5", "--settings", settings)
+			"--rounds", "1", "--delivery-count", deliveryCount, "--settings", settings)
 	}
 
-	r := check(`{"wants": {"ackTypes": [3], "deliveries": true, "lapses": true}}`)
+	r := check("5", `{"wants": {"ackTypes": [3], "deliveries": true, "lapses": true}}`)
 	for _, want := range []string{
 		"plugin: not asked", "ok: it gave 3 valid decisions", "crash:   delivery 0-2 of orders/0",
 		"expiry:  lapse 0-2 of orders/0, attempt 5 of 5 (assumed): the lock has expired",
@@ -249,7 +249,12 @@ func TestPluginsCheckShowsDeliveriesAndLapses(t *testing.T) {
 		}
 	}
 
-	r = check(`{"wants": {"lapses": true}, "crashes": true}`)
+	r = check("0", `{"wants": {"lapses": true}}`)
+	if !strings.Contains(r.Out, "not checked: deliveries and lapses") {
+		t.Errorf("want a note about the skipped lapses in\n%s", r.Out)
+	}
+
+	r = check("5", `{"wants": {"lapses": true}, "crashes": true}`)
 	if !strings.Contains(r.Out, "FAILED: expiry") || strings.Contains(r.Err, "| delivered") {
 		t.Errorf("want a failure at the expiry, and no delivery, in\n%s%s", r.Out, r.Err)
 	}

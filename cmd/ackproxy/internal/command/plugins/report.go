@@ -38,6 +38,7 @@ type trialReport struct {
 	ObservesDeliveries bool          `json:"observes_deliveries"`
 	ObservesLapses     bool          `json:"observes_lapses"`
 	Events             []eventResult `json:"events,omitempty"`
+	EventsSkipped      bool          `json:"events_skipped,omitempty"` // the proxy has seen no delivery
 
 	// for rules: the records or fetches that each has matched
 	Matched      map[string]int `json:"matched,omitzero"`
@@ -118,6 +119,9 @@ func (r *trialReport) print(w io.Writer, format cli.OutputFormat) error {
 
 	for _, e := range r.Events {
 		fmt.Fprintf(&b, "  %-8s %s %s\n", e.Sample+":", e.Event, term.Visible(e.Text))
+	}
+	if r.EventsSkipped {
+		fmt.Fprintln(&b, "  not checked: deliveries and lapses, because with --delivery-count 0 the proxy sees no delivery")
 	}
 
 	for _, rule := range r.LimitFetches {
