@@ -1,6 +1,6 @@
-# The tested version of Go. To pin the image by its digest, use --build-arg GO_IMAGE=docker.io/library/golang:1.26.8@sha256:…
-# This command prints the digest: docker buildx imagetools inspect docker.io/library/golang:1.26.8
-ARG GO_IMAGE=docker.io/library/golang:1.26.8
+# The newest patch release of Go 1.26, for its security fixes. To pin it, use --build-arg GO_IMAGE=docker.io/library/golang:1.26@sha256:…
+# This command prints the digest: docker buildx imagetools inspect docker.io/library/golang:1.26
+ARG GO_IMAGE=docker.io/library/golang:1.26
 FROM ${GO_IMAGE} AS build
 ARG VERSION=0.12.0
 ARG COMMIT=unknown

@@ -64,7 +64,7 @@ dist: ## build archives, deb, rpm, images and charts into dist/; with NATIVE=1, 
 
 image: ## build the container image IMAGE:VERSION with buildah, docker or podman
 	@test -n '$(CONTAINER)' || { echo 'neither buildah nor docker nor podman found'; exit 1; }
-	$(CONTAINER) build $(if $(filter %docker,$(CONTAINER)),,--timestamp $(BUILT)) --build-arg VERSION=$(VERSION) --build-arg COMMIT=$(COMMIT) $(if $(GO_IMAGE),--build-arg GO_IMAGE=$(GO_IMAGE)) -t $(IMAGE):$(VERSION) .
+	$(CONTAINER) build $(if $(GO_IMAGE),,--pull) $(if $(filter %docker,$(CONTAINER)),,--timestamp $(BUILT)) --build-arg VERSION=$(VERSION) --build-arg COMMIT=$(COMMIT) $(if $(GO_IMAGE),--build-arg GO_IMAGE=$(GO_IMAGE)) -t $(IMAGE):$(VERSION) .
 
 ##@ Test
 .PHONY: test test-all test-tools test-race flaky test-allocations compile compile-race install-tools install-clients

@@ -1,7 +1,7 @@
 # Each ecosystem gets one pull request a month, with all its updates.
 #
 # These are left out:
-# - the Dockerfile, because Dependabot does not read an image from an ARG;
+# - the Dockerfile, whose tag follows Go's patch releases;
 # - e2e/kafka and bench, because the docs name the versions of Kafka and of the other proxies that were measured;
 # - plugins/python, because a library names the oldest versions that it works with.
 version: 2
