@@ -25,14 +25,16 @@ jobs:
         with:
           fetch-depth: 0 # the compatibility checks build the newest release
           persist-credentials: false
-      - uses: actions/cache@v4
+      - uses: actions/cache@v5
         with:
           path: |
             /go/pkg/mod
             ~/.cache/go-build
             e2e/.cache
-          key: ${{ hashFiles('**/*.sum', '**/requirements.txt', 'e2e/kafka/pom.xml') }}
-      - uses: mamba-org/setup-micromamba@v2 # .ci/tool downloads Helm and the linters with it
+          # A cache is saved only under a new key, and the compiled code changes with each commit.
+          key: ci-${{ hashFiles('**/*.sum', '**/requirements.txt', 'e2e/kafka/pom.xml') }}-${{ github.sha }}
+          restore-keys: ci-${{ hashFiles('**/*.sum', '**/requirements.txt', 'e2e/kafka/pom.xml') }}-
+      - uses: mamba-org/setup-micromamba@v3 # .ci/tool downloads Helm and the linters with it
         with:
           init-shell: none
       - run: .ci/run

@@ -21,14 +21,15 @@ jobs:
         with:
           fetch-depth: 0 # the compatibility checks build earlier releases
           persist-credentials: false
-      - uses: actions/cache@v4
+      - uses: actions/cache@v5
         with:
           path: |
             /go/pkg/mod
             ~/.cache/go-build
             e2e/.cache
-          key: nightly-${{ hashFiles('**/*.sum', '**/requirements.txt', 'e2e/kafka/pom.xml') }}
-      - uses: mamba-org/setup-micromamba@v2 # .ci/tool downloads Helm and the linters with it
+          key: nightly-${{ hashFiles('**/*.sum', '**/requirements.txt', 'e2e/kafka/pom.xml') }}-${{ github.sha }}
+          restore-keys: nightly-${{ hashFiles('**/*.sum', '**/requirements.txt', 'e2e/kafka/pom.xml') }}-
+      - uses: mamba-org/setup-micromamba@v3 # .ci/tool downloads Helm and the linters with it
         with:
           init-shell: none
       - run: git config --global --add safe.directory "$PWD"

@@ -43,7 +43,7 @@ jobs:
         run: |
           mkdir release
           awk '{print $2}' checksums.txt | xargs cp -t release checksums.txt
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: release
           path: dist/release
@@ -68,7 +68,7 @@ jobs:
         with:
           go-version: "1.26"
           cache: false
-      - uses: actions/download-artifact@v5
+      - uses: actions/download-artifact@v8
         with:
           name: release
           path: dist
