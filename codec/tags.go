@@ -146,7 +146,7 @@ func (w *walker) readTaggedField() (tag uint32, data []byte) {
 	return tag, w.readBytes("_tags", int(size))
 }
 
-// readFieldWithin calls field to read data, the bytes that were taken last. field cannot read beyond them.
+// readFieldWithin calls readField to read data, the bytes that were taken last. It cannot read beyond them.
 func (w *walker) readFieldWithin(data []byte, readField func()) {
 	end := w.pos
 	in := w.in

@@ -4,8 +4,8 @@
 // process with the real writer, so a kill can hit it anywhere. Its sinks are real files, a pipe, and an embedded broker.
 // The simulation keeps its own ledger, and reads the logs with its own code. Three things must hold:
 //
-//  1. Each acknowledgement has a line in each sink, or a gap line there counts it. The exceptions are those of "What is
-//     still lost" in docs/reference/audit-storage.md.
+//  1. Each acknowledgement has a line in each sink, or a gap line there counts it. The exceptions are those of
+//     docs/what-can-be-lost.md.
 //  2. Verification reports a loss if and only if the log has the evidence of one: while the proxies run, after expiry, for
 //     a period, and in an export.
 //  3. After one verified line is changed, or removed away from the ends of its run, verification fails and names the place.

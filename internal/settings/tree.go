@@ -94,7 +94,7 @@ func fallbackParserWarning(tolerated *Mistake) *Mistake {
 
 func nodePosition(n *yaml.Node) Place { return Place{Line: n.Line, Column: n.Column} }
 
-// convertYAMLNode converts a node of the YAML library. Each alias gets a copy. path is the length of the keys above n.
+// convertYAMLNode converts a node of the YAML library. Each alias gets a copy.
 func convertYAMLNode(n *yaml.Node, keyPathLength int) *node {
 	out := &node{Place: nodePosition(n), kind: kindEmpty}
 	switch {

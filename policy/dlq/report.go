@@ -72,7 +72,7 @@ func (p *Policy) reportDeadLetter(it *deadLetterItem, deadLetter *letter.Letter)
 	p.deps.DeadLettered(r)
 }
 
-// onDeliveredFromSpool handles a dead letter that has reached its topic. stripped says that it lost its payload there.
+// onDeliveredFromSpool handles a dead letter that has reached its topic, perhaps without its payload.
 func (p *Policy) onDeliveredFromSpool(r *letter.Record, payloadStripped bool) {
 	p.warnOfTopicRisksAsync(r)
 	p.countProducedLetter(r)

@@ -2,7 +2,7 @@
 // Producer.
 //
 // The log topic has one record for each event. The index topic, TOPIC.index, lets a reader find the events about one
-// record, and tells it which proxies are alive. docs/reference/audit-storage.md has the format.
+// record, and tells it which proxies are alive. Entry and the functions for partitions define its format.
 package audittopic
 
 import (

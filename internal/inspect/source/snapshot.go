@@ -183,7 +183,7 @@ func (s *Snapshot) openLogFiles(named []fileName) (present []fileName, err error
 	return present, err
 }
 
-// openRotatedFiles opens rotated files, which are sorted. listed says that the names may come from a shell's pattern.
+// openRotatedFiles opens rotated files, which are sorted. mayBeFromGlob refers to a shell's pattern.
 func (s *Snapshot) openRotatedFiles(names []fileName, mayBeFromGlob bool, present []fileName) error {
 	for len(names) > 0 {
 		forms := 1

@@ -126,7 +126,7 @@ func (r *proxyRun) instancePrefix() string { return r.id[:strings.LastIndexByte(
 // containingLog returns the log that has the run's first line.
 func (r *proxyRun) containingLog() *Log { return r.first.at.In.Log }
 
-// markWrittenUpTo records that the run has written all sequence numbers up to seq. by is the line that says so.
+// markWrittenUpTo records that the run has written all sequence numbers up to seq. evidence says so.
 func (r *proxyRun) markWrittenUpTo(seq uint64, evidence lineRef) {
 	r.writtenTo = max(r.writtenTo, seq)
 	r.markAssignedUpTo(seq, evidence)

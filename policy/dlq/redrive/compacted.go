@@ -154,8 +154,8 @@ func (k *keyVersions) raiseLatestOffset(key uint64, offset int64) (watched bool)
 	return watched
 }
 
-// checkSupersededElseMarkChosen reports whether replaying the record would undo a later value or a tombstone. chosen
-// has the offsets of the records that the same transaction replays, and gains this one.
+// checkSupersededElseMarkChosen reports whether replaying the record would undo a later value or a tombstone.
+// chosenOffsetByKey has the offsets of the records that the same transaction replays, and gains this one.
 func (k *keyVersions) checkSupersededElseMarkChosen(
 	dead *deadLetter,
 	chosenOffsetByKey map[uint64]int64,

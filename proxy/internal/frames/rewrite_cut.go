@@ -53,7 +53,7 @@ func (s *batchSplitter) splitBatches(
 	return s.out, nil
 }
 
-// rewriteBatch writes what is left of b (nil: none). next is where the following batch begins. If that is also b's last
+// rewriteBatch writes what is left of b (nil: none). If nextBatchFirstOffset is also b's last
 // offset, the offset belongs to the following batch: brokers apply the later type, and the decision is about that one.
 func (s *batchSplitter) rewriteBatch(b *codec.AckBatch, nextBatchFirstOffset int64) error {
 	if b == nil {

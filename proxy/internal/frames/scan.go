@@ -167,7 +167,7 @@ func (s *scanner) readBytesIfBuffered(n int) []byte {
 	return s.buf[start:s.pos]
 }
 
-// readTaggedFields reads a section of tagged fields. known is called with each tag and its size, and returns true if it
+// readTaggedFields reads a section of tagged fields. readKnownTag gets each tag and its size, and returns true if it
 // has read the field. It must then have read all of it, because readers disagree on where the next field begins
 // otherwise.
 func (s *scanner) readTaggedFields(readKnownTag func(tag, size int) bool) {

@@ -62,7 +62,7 @@ type leaderEvidence struct {
 	moved       bool
 }
 
-// recordDeliveringBroker records the broker of a delivery. mayVoid is false if the delivery can void no lease, as
+// recordDeliveringBroker records the broker of a delivery. mayVoidLeases is false if it can void no lease, as
 // nearly always.
 func (p *sharePartition) recordDeliveringBroker(
 	delivered []leaseSpan,

@@ -81,7 +81,7 @@ func (t *Topology) Reachability() []Reachability {
 	return all
 }
 
-// reportOutages tells Config.OnReachabilityChange what has changed. open has the outages that go on, by route.
+// reportOutages tells Config.OnReachabilityChange what has changed.
 func (t *Topology) reportOutages(ongoingByRoute map[string]Reachability) {
 	if t.cfg.OnReachabilityChange == nil {
 		return

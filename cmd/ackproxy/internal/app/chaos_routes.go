@@ -101,7 +101,7 @@ func (a *App) readArmRequest(body io.Reader) (in ArmRequest, warnings []string, 
 	return in, warnings, err
 }
 
-// armChaos arms a scenario. times is the limit of the latest one: a test may replace a scenario that has used that up.
+// armChaos arms a scenario. A test may replace the latest one if that has used up armedFaultLimit.
 func (a *App) armChaos(w http.ResponseWriter, r *http.Request, armedFaultLimit *atomic.Int64) {
 	in, warnings, err := a.readArmRequest(http.MaxBytesReader(w, r.Body, 1<<20))
 	if err != nil {

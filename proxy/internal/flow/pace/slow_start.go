@@ -113,7 +113,7 @@ func (ms *Members) recordBacklogLocked(limit fetchlimit.Limit, until time.Time) 
 	}
 }
 
-// advanceSlowStart follows each measurement. limited says that the member's limit has just held records back. The
+// advanceSlowStart follows each measurement. limitWasReached says that the limit has just held records back. The
 // result says whether slow start is abandoned for the member now. The caller holds the lock.
 func (ms *Members) advanceSlowStart(m *member, limitWasReached bool, now time.Time) (abandoned bool) {
 	s := &m.slowStart

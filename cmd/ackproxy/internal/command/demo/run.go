@@ -47,7 +47,7 @@ func (d *demo) produceUntilSettled(ctx context.Context, stop <-chan struct{}) er
 	return d.waitUntilSettled(ctx, stop, produced)
 }
 
-// waitUntilSettled waits for the end. all is closed when no more records come.
+// waitUntilSettled waits for the end. allProduced is closed when no more records come.
 func (d *demo) waitUntilSettled(ctx context.Context, stop <-chan struct{}, allProduced <-chan struct{}) error {
 	over := allProduced
 	if !d.Once {
@@ -110,8 +110,7 @@ func isClosed(c <-chan struct{}) bool {
 	}
 }
 
-// queryAllSettled asks the brokers whether all produced records are settled. through has the offsets before which
-// records can be deleted.
+// queryAllSettled asks the brokers whether all produced records are settled.
 func (d *demo) queryAllSettled(ctx context.Context) (all bool, deletableBefore kadm.Offsets, err error) {
 	described, err := d.admin.DescribeShareGroupOffsets(ctx, group)
 	if err == nil {

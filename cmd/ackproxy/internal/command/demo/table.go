@@ -71,7 +71,7 @@ var verdictLabels = map[string]string{"accepted": "ok"}
 func verdictLabel(verdict string) string { return cmp.Or(verdictLabels[verdict], verdict) }
 
 // ackTable returns the table of acknowledgements: what consumers asked, what the broker responded, and how often, by
-// carrier. bars is the maximum length of the bars in an extra column; 0 leaves the column out.
+// carrier. An extra column has bars, unless maxBarWidth is 0.
 func ackTable(counts map[row]int64, maxBarWidth int, g glyphs) []line {
 	columns := []column{
 		{title: "topic"},
