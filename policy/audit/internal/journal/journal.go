@@ -64,6 +64,8 @@ type Journal struct {
 
 	queuedFileBytes    int64   // the part of the file that waits for the sequencer
 	paused, crowdedOut waiters // the two stages of pause.go
+	sequencedBatches   uint64
+	isStalled          bool // no batch has ended during a whole wait, or since then
 
 	open      map[*policy.Outcome]*Entry
 	undecided map[*policy.Outcome]*Entry // requests that wait for a policy

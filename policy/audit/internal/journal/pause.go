@@ -59,6 +59,9 @@ func (j *Journal) awaitRelease(w *waiters, maxWait time.Duration) bool {
 
 // releaseWaitersIfCaughtUp follows each batch of the sequencer. The caller holds j.mu.
 func (j *Journal) releaseWaitersIfCaughtUp() {
+	j.sequencedBatches++
+	j.isStalled = false
+
 	if j.paused.released != nil && j.memory.Used() <= j.pauseAtBytes {
 		j.paused.release()
 	}
@@ -79,17 +82,20 @@ func (j *Journal) isCrowded() bool {
 
 // waitWhileCrowded reports whether it has waited. The caller holds j.mu.
 func (j *Journal) waitWhileCrowded() (hasWaited bool) {
-	if !j.isCrowded() {
+	// A sequencer that hangs on its disk makes no room, and the waits of all connections on an event loop would add up.
+	if j.isStalled || !j.isCrowded() {
 		return false
 	}
 
 	// After a release, the intents that run first may crowd the file again.
 	deadline := time.Now().Add(maxPause)
+	batchesBefore := j.sequencedBatches
 	for j.awaitRelease(&j.crowdedOut, time.Until(deadline)) {
 		if !j.isCrowded() {
 			break
 		}
 	}
+	j.isStalled = j.sequencedBatches == batchesBefore
 	return true
 }
 

@@ -91,6 +91,33 @@ func overloadSequencer(t *testing.T, j *Journal, members int, timePerRequest tim
 	all.Wait()
 }
 
+// The connections of an event loop send their intents one after the other.
+func TestStalledSequencerDelaysAnEventLoopOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		j := newJournal(t)
+		member := fair.Owner{Connection: "member", Confirmed: true}
+		for !j.isCrowded() {
+			j.Add(nil, entryOf(member))
+		}
+
+		startedAt := time.Now()
+		for range 20 {
+			if err := j.Intend(new(policy.Outcome), entryOf(member)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if got := time.Since(startedAt); got > 2*maxPause {
+			t.Errorf("20 intents have waited %v, want at most one wait of each stage", got)
+		}
+
+		j.MarkSequenced(j.Take(make([]*Entry, 0, 1), nil))
+		startedAt = time.Now()
+		if err := j.Intend(new(policy.Outcome), entryOf(member)); err != nil || time.Since(startedAt) != maxPause {
+			t.Errorf("after a batch: got %v after %v, want a wait of %v again", err, time.Since(startedAt), maxPause)
+		}
+	})
+}
+
 // All clients share the pauses, so those without rights must not be able to prolong them at will.
 func TestStrangersCannotStopAMember(t *testing.T) {
 	for name, c := range map[string]struct{ catchesUpAfter, longest time.Duration }{
