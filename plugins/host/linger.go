@@ -83,7 +83,7 @@ func (s *outcomeStream) linger() {
 
 func (e *leaseEvent) isRoutine() bool {
 	isRedelivery := func(a policy.Acquisition) bool { return a.DeliveryCount != 1 }
-	return !e.isLapse && !slices.ContainsFunc(e.Acquired, isRedelivery)
+	return !e.isLapse && !e.precedesDecision && !slices.ContainsFunc(e.Acquired, isRedelivery)
 }
 
 // isRoutineOutcome reports whether an outcome has only confirmed, unchanged Accepts of first deliveries within their

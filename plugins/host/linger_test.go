@@ -118,7 +118,12 @@ func TestOnlyRoutineEventsWait(t *testing.T) {
 		"steady":       {gap: 5 * time.Millisecond, maxBatches: 15, maxWait: steadyInterval},
 		"a Reject":     {last: func(q *outcomeQueue) { q.enqueueOrDrop(acceptOf(events, reject)) }},
 		"a redelivery": {last: func(q *outcomeQueue) { q.enqueueOrDropLease(leaseOf(events, 2, false)) }},
-		"a lapse":      {last: func(q *outcomeQueue) { q.enqueueOrDropLease(leaseOf(events, 1, true)) }},
+		"a delivery for a plugin that decides": {last: func(q *outcomeQueue) {
+			p := &Plugin{outcomes: q}
+			p.capabilities.Store(&capabilities{decides: true, observesDeliveries: true})
+			p.Delivered(&leaseOf(events, 1, false).Delivery)
+		}},
+		"a lapse": {last: func(q *outcomeQueue) { q.enqueueOrDropLease(leaseOf(events, 1, true)) }},
 	} {
 		if c.last != nil {
 			c.gap, c.maxBatches, c.maxWait = 5*time.Millisecond, 15, steadyInterval
