@@ -115,13 +115,14 @@ func TestTodaysMembersSayNothingAboutAnEarlierLog(t *testing.T) {
 		wantUnseen     int64
 		wantSecondLook bool
 	}{
-		"a replaced pod":             {ends: stops, now: 110},
-		"replaced an hour ago":       {ends: stops, now: 3700, beyond: 500},
-		"killed two minutes ago":     {ends: func(Consumer) {}, now: 220, beyond: 500},
-		"its member has left":        {ends: leaves, now: 150},
-		"the sidecar was removed":    {ends: stops, now: 150, beyond: 500, wantUnseen: 500},
-		"removed a few seconds ago":  {ends: stops, now: 103, beyond: 500, wantUnseen: 500},
-		"the sidecar is passed over": {ends: leaves, now: 150, beyond: 500, wantUnseen: 500, wantSecondLook: true},
+		"a replaced pod":              {ends: stops, now: 110},
+		"replaced an hour ago":        {ends: stops, now: 3700, beyond: 500},
+		"killed two minutes ago":      {ends: func(Consumer) {}, now: 220, beyond: 500},
+		"its member has left":         {ends: leaves, now: 150},
+		"the sidecar was removed":     {ends: stops, now: 150, beyond: 500, wantUnseen: 500},
+		"removed a few seconds ago":   {ends: stops, now: 103, beyond: 500, wantUnseen: 500},
+		"the sidecar is passed over":  {ends: leaves, now: 150, beyond: 500, wantUnseen: 500, wantSecondLook: true},
+		"passed over for ten minutes": {ends: leaves, now: 700, beyond: 500, wantUnseen: 500, wantSecondLook: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			l := &Log{Version: "0.12.0"}

@@ -89,7 +89,7 @@ func (l *Ledger) RecordAssignedMembers(snapshot *sharelag.Snapshot) {
 // membersInNoLog returns the assigned members of a topic that either bypass the proxies or have just joined.
 func (v *View) membersInNoLog(t *Topic) []sharelag.Member {
 	g := v.BrokerGroup(t)
-	if g == nil || !v.wouldLogEachMember(t.Group.Name) {
+	if g == nil || !v.wouldLogEachMember(t) {
 		return nil
 	}
 
@@ -114,10 +114,10 @@ func (v *View) membersInNoLog(t *Topic) []sharelag.Member {
 	})
 }
 
-// wouldLogEachMember reports whether the events that were read would name each of today's proxied members of a group.
-func (v *View) wouldLogEachMember(group string) bool {
+// wouldLogEachMember reports whether the events that were read would name each of today's proxied members of a topic.
+func (v *View) wouldLogEachMember(t *Topic) bool {
 	isRecentFile := !v.isLogStillGrowing() && v.QueriedAt.Sub(v.End) < HistoricAfter
-	isAboutThePresent := v.Options.Until.IsZero() && (v.upToDate || isRecentFile)
+	isAboutThePresent := v.Options.Until.IsZero() && (v.upToDate || isRecentFile || v.hasIdleProxy(t))
 	recently := v.End.Add(-maxIdleEventGap)
 	readSince := max(v.From, v.sightings.overflowedAt, micros.FromTime(v.CompleteSince))
 	if !isAboutThePresent || v.Unread != "" || readSince > recently {
@@ -133,7 +133,7 @@ func (v *View) wouldLogEachMember(group string) bool {
 	mayHideMember := func(gap coverage.Gap) bool {
 		isRecent := gap.To.IsZero() || micros.FromTime(gap.To) >= recently
 		groups := v.GroupsAffectedBy(gap)
-		return isRecent && (groups == nil || slices.Contains(groups, group))
+		return isRecent && (groups == nil || slices.Contains(groups, t.Group.Name))
 	}
 	for _, gaps := range v.GapsByProxy {
 		if slices.ContainsFunc(gaps, mayHideMember) {
