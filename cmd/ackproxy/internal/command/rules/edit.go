@@ -145,7 +145,9 @@ func (o *options) runEdit(cmd *cobra.Command, r request) error {
 	}
 
 	var err error
-	if !o.dryRun {
+	if o.dryRun {
+		e.printRemovals()
+	} else {
 		err = e.waitForProxies()
 	}
 	return errors.Join(toExitError(err), e.out.printResultIfJSON())

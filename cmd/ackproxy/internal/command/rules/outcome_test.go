@@ -52,9 +52,26 @@ func TestResumeBesideARemoval(t *testing.T) {
 	}})
 
 	execute("pause", "payouts", "--rules", file, admin).want(t, 0)
+	execute("resume", "payouts", "--dry-run", "--rules", file, admin).want(t, 0, "To let the removed members rejoin")
 	got := execute("resume", "payouts", "--rules", file, admin)
 	got.want(t, 0, "Group payouts is resumed, except for the members that out has removed.")
 
 	_, command, _ := strings.Cut(got.lastLine(), ": ackproxy ")
 	execute(strings.Fields(command)...).want(t, 0, "-  - {name: out")
+}
+
+func TestResumeBesideARemovalOfAllMembers(t *testing.T) {
+	t.Parallel()
+	file := rulesFile(t,
+		"rules:\n  - {name: out, match: {group: payouts, type: fetch, client_id: '*'}, do: {pause: true}}\n")
+	admin := serve(t, map[string]func() any{"/status": func() any {
+		a := standIn("a", "0.10.0", []byte(textOf(t, file)))
+		return roster.Roster{Basis: roster.FromHeartbeats, Proxies: []roster.Proxy{a}}
+	}})
+
+	execute("pause", "payouts", "--rules", file, admin).want(t, 0)
+	got := execute("resume", "payouts", "--rules", file, admin)
+	if strings.Contains(got.text, "is resumed") || !strings.Contains(got.text, "the rule out still pauses payouts") {
+		t.Errorf("got\n%s\nwant a warning that the rule still pauses the group", got.text)
+	}
 }
