@@ -55,3 +55,21 @@ func TestRetriable(t *testing.T) {
 		}
 	}
 }
+
+func TestUndelivered(t *testing.T) {
+	for name, c := range map[string]struct {
+		decision Decision
+		want     bool
+	}{
+		"no fault":                  {Decision{}, false},
+		"closed instead of a reply": {Decision{Close: CloseAfter}, true},
+		"a truncated response":      {Decision{Close: CloseTruncated}, true},
+		"closed after the response": {Decision{Close: CloseReplied}, false},
+		"a top-level error":         {Decision{Replies: []ReplyEdit{{TopLevel: true}}}, true},
+		"an error of a partition":   {Decision{Replies: []ReplyEdit{{}}}, false},
+	} {
+		if got := c.decision.Undelivered(); got != c.want {
+			t.Errorf("%s: got %t, want %t", name, got, c.want)
+		}
+	}
+}

@@ -233,6 +233,34 @@ func TestGapOutlastsBlockedRuns(t *testing.T) {
 	}
 }
 
+// A loss that has its gap event must not get another one after a crash.
+func TestGapIsNotRepeatedAfterACrash(t *testing.T) {
+	t.Parallel()
+	slow := newValve(t)
+	cfg := Config{
+		StateDir:   t.TempDir(),
+		Sinks:      []Sink{{Type: Writer, W: slow}},
+		Journal:    Journal{MaxBytes: 1 << 20},
+		QueueBytes: 2 << 20,
+	}
+	a := opened(t, cfg)
+	acknowledgeWith(t, a, 0, 3000, bulky)
+	slow.open()
+	testkit.Eventually(t, "the gap to be written and secured", func() bool {
+		isGap := func(line string) bool { return strings.Contains(line, `"kind":"gap"`) }
+		return slices.ContainsFunc(slow.lines(), isGap) && len(leftIn(t, cfg.StateDir)) == 0
+	})
+	cfg.StateDir = crashed(t, cfg.StateDir)
+	stop(t, a)
+
+	var next buffer
+	cfg.Sinks = []Sink{{Type: Writer, W: &next}}
+	stop(t, opened(t, cfg))
+	if got := accountOf(t, "writer", next.lines()); got.lost > 0 {
+		t.Errorf("the next run reports %d lost events again, want none; gaps: %+v", got.lost, got.gaps)
+	}
+}
+
 // leftIn returns the records with lines that a crash would leave in a state directory.
 func leftIn(t *testing.T, dir string) (lines []uint64) {
 	s, err := openStorage(Config{

@@ -126,3 +126,10 @@ func TestTopicIsThereAlready(t *testing.T) {
 		t.Errorf("requests to create the topic: got %d, want 0", n)
 	}
 }
+
+func TestNewTopicRefusesUncleanElections(t *testing.T) {
+	best := (&Config{Create: new(Create)}).topicConfigCandidates()[0]
+	if got := best["unclean.leader.election.enable"]; got == nil || *got != "false" {
+		t.Errorf("got the settings %v, want unclean.leader.election.enable=false", best)
+	}
+}

@@ -2,8 +2,10 @@ package flow
 
 import (
 	"slices"
+	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/rs/zerolog"
@@ -206,6 +208,31 @@ func TestPauseCountsOnceConfirmedAndEndsInSlowStart(t *testing.T) {
 	}
 	r.rules.end()
 	r.wantFetch(1)
+}
+
+func TestAbandonedSlowStartIsLogged(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const lock = 30 * time.Second
+		var log strings.Builder
+		r := newRig(t, pauseRule)
+		r.cfg.Log = zerolog.New(&log)
+		r.rules.end()
+		one := &leases.FetchResult{Partitions: []leases.Delivery{{Ranges: []leases.Range{{First: 3, Last: 3, Count: 1}}}}}
+		r.OnFetchResponse(r.wantFetch(1), &FetchResponse{Broker: testBroker, Delivered: one, Lock: lock})
+
+		var partition codec.AckPartition
+		partition.Batches.Append(codec.AckBatch{FirstOffset: 3, LastOffset: 3, Types: []byte{byte(policy.Renew)}})
+		var topic codec.AckTopic
+		topic.Partitions.Append(partition)
+		renew := policy.Request{APIVersion: 2, RenewAck: true}
+		renew.Topics.Append(topic)
+		time.Sleep(lock / 2)
+		r.OnAcknowledge(fakeClient{}, new(leases.Member), &renew, nil)
+
+		if got := log.String(); !strings.Contains(got, "slow start ends for a member") || !strings.Contains(got, `"member":"m"`) {
+			t.Errorf("got the log %q, want a warning about the member", got)
+		}
+	})
 }
 
 func TestFetchAddsAPartitionAfterAnAcknowledgedOne(t *testing.T) {
