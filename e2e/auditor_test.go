@@ -75,6 +75,8 @@ func (r *auditCluster) verify(t *testing.T, status int, text string, args ...str
 	return last
 }
 
+// A reader exports a past period while three proxies run, and the copy verifies. A removed event and a removed proxy
+// are found. Expiry is no loss, and hides none. E2E_AUDITOR_SECONDS sets the period.
 func TestAuditor(t *testing.T) {
 	testenv.BeforeRelease(t, "Kafka for a reader of the log")
 	testenv.Needs(t, "Kafka")

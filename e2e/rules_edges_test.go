@@ -29,6 +29,10 @@ const (
 	takeAllOut = `rules: [{name: all-out, match: {group: "*", type: fetch, member: "*"}, do: {pause: true}}]`
 )
 
+// After a pause, slow start applies. A pause names the partitions without a stored start offset, no ok hides their
+// skipped records, and the manual's reset brings them back. Removing a member from its group loses no record. A member
+// stays out while it holds records, and one that never rejoins is named. make rules measures slow start, fit_lock,
+// quotas and rates on three brokers.
 func TestEdgesOfAPause(t *testing.T) {
 	c := sharedCluster(t, oneBroker)
 	sideBySide(t, map[string]func(*testing.T){

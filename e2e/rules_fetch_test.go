@@ -30,6 +30,9 @@ type fetchTrial struct {
 	length  time.Duration // of a pause
 }
 
+// A pause costs no delivery attempt, and a new group skips no record for it. A paused member leaves its group, and
+// returns. Pauses, rate limits and batch size limits outlast a stop and a kill. make rules measures them on three
+// brokers.
 func TestRulesOnDeliveries(t *testing.T) {
 	f := fetchTrial{cluster: sharedCluster(t, oneBroker), kinds: client.Kinds, length: 6 * time.Second}
 	quick := f

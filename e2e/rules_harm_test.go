@@ -17,6 +17,8 @@ import (
 	"github.com/ackproxy/ackproxy/policy"
 )
 
+// A rule rejects nothing that franz-go releases automatically. A retried record has a dead letter if its member dies in
+// the last delivery. A restart after a typo keeps the rules.
 func TestRulesDoNoHarm(t *testing.T) {
 	c := sharedCluster(t, oneBroker)
 	sideBySide(t, map[string]func(*testing.T){

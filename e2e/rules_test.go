@@ -114,6 +114,8 @@ func (r *rulesRig) awaitLetters(n int) (letters []*kgo.Record) {
 	return letters
 }
 
+// With each client, a rule retries rejected records up to the group's limit, and each then has one dead letter. report
+// counts the changes. make rules measures how many records the rule saves.
 func TestRuleRetries(t *testing.T) {
 	r := newRulesRig(t, sharedCluster(t, oneBroker), `rules:
 - {name: one, match: {type: reject, key: key-3}, do: {change: release}, dry_run: true}
@@ -270,6 +272,7 @@ func (releasesAtRenew) Decide(_ context.Context, r *policy.Request) (v policy.Ve
 	return v, nil
 }
 
+// A record that a policy has settled at its Renew does not spoil later acknowledgements.
 func TestSettledAtRenew(t *testing.T) {
 	c := sharedCluster(t, oneBroker)
 	r := &rulesRig{T: t, cluster: c, topic: t.Name()}

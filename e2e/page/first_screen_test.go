@@ -133,6 +133,8 @@ func TestTwentyFiveGroups(t *testing.T) {
 	}
 }
 
+// At 1440 by 900, the web UI shows the findings, timeline, rules, lag and dead letters of one group, and keeps it
+// selected.
 func TestTenGroupsInTrouble(t *testing.T) {
 	testenv.Needs(t, "Chromium")
 	in := startIncident(t, append([]string{healthyGroup}, troubledGroups...)...)

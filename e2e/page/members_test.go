@@ -60,6 +60,7 @@ func startMembers(t *testing.T, n int) (g *gateway.Gateway, settle []func(types 
 	return g, settle
 }
 
+// The web UI lists 50 members with their rates, on desktops and phones.
 func TestFiftyMembers(t *testing.T) {
 	testenv.Needs(t, "Chromium")
 	g, settle := startMembers(t, 50)

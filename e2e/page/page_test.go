@@ -103,6 +103,8 @@ func until[T any](t *testing.T, ctx context.Context, expression string) T {
 	return eval(t, ctx, chromedp.Poll[T](expression, chromedp.WithPollingTimeout(patience)))
 }
 
+// The web UI tells the same as ackproxy explain. The accessibility checker axe-core finds no problem, in light and
+// dark, on desktops and phones.
 func TestPage(t *testing.T) {
 	testenv.Needs(t, "Chromium")
 	program, err := gateway.Program()
