@@ -25,6 +25,8 @@ FROM (
         AND hasAny(offset_blocks, [cityHash64({partition:Int32}, intDiv({offset:Int64}, 1024)), cityHash64({partition:Int32}, toInt64(-1))])
         AND arrayExists(r -> {offset:Int64} BETWEEN r.first AND r.last, offsets)
     QUALIFY max(topic != '') OVER (PARTITION BY topic_id)
+        -- Any client can acknowledge any offset. A group counts once the broker has delivered the record or agreed.
+        AND max(verdict != 'refused' OR JSONLength(line, 'ack', 'delivery') > 0) OVER (PARTITION BY topic_id, share_group)
     LIMIT 1 BY stream, seq, hash
 )
 ORDER BY time, stream, seq;
