@@ -6,9 +6,14 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"time"
 
 	"github.com/ackproxy/ackproxy/internal/auditformat/auditline"
 )
+
+// adminTransport uses no proxy from the environment. The kernel still accepts the connections of a frozen process, so
+// only the time-out notices one.
+var adminTransport = &http.Transport{DisableKeepAlives: true, ResponseHeaderTimeout: 15 * time.Second}
 
 // adminSource is the Source for the admin port of a running proxy. The port does not mark the end of its backlog. So
 // the source requests the backlog alone, and then a stream that begins with the same lines.
@@ -76,7 +81,7 @@ func (a *adminSource) openEventStream() error {
 		return err
 	}
 
-	resp, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(r) // without a proxy from the environment
+	resp, err := adminTransport.RoundTrip(r)
 	if err != nil {
 		return fmt.Errorf("no ackproxy responds at %s: %w (use --admin to set its address, or name its audit files)",
 			r.Host, err)

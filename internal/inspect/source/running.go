@@ -95,7 +95,7 @@ func querySinks(ctx context.Context, baseURL string) (sinks Sinks) {
 		return Sinks{}
 	}
 
-	resp, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(request)
+	resp, err := adminTransport.RoundTrip(request)
 	if err != nil {
 		return Sinks{}
 	}
