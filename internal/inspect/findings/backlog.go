@@ -37,6 +37,7 @@ type backlog struct {
 	arrivalRate, finishRate float64       // recent rates, in records per second
 	measuredFor             time.Duration // how far back the rates go at most; 0 if they are unknown
 	lagRose                 bool          // between the two broker snapshots
+	hasOldRecord            bool          // the old part of the lag cannot be only transaction markers
 	hasRepeats              bool          // records were redelivered without a Release
 	stalled                 bool          // the lag does not move, although a batch would usually have ended
 }
@@ -75,6 +76,7 @@ func sumPartitionLags(v *ledger.View, b *backlog) (problem string) {
 		}
 
 		waiting := account.Waiting()
+		b.hasOldRecord = b.hasOldRecord || (waiting > p.Log.Arrived[ledger.Age10s] && !account.MayOldLagBeMarkers())
 		uncommitted := b.countBehindOpenTxn(account)
 		for age, arrived := range p.Log.Arrived {
 			b.arrivedWithin[age] += arrived

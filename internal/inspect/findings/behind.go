@@ -115,6 +115,10 @@ func classifyBacklog(v *ledger.View, b *backlog) (explainedCheck, []Finding) {
 	if b.hasNoMembers() && b.olderThan[ledger.Age30s] == 0 {
 		return newRecordsWithoutMember, nil
 	}
+	if !b.hasOldRecord {
+		return checkInconclusive(
+			"That may be only transaction markers. Give ackproxy report the whole logs of all proxies."), nil
+	}
 	if b.mayBeHeldOrMarkers() {
 		return checkInconclusive(
 			"That may be transaction markers, or jobs that are held. Give the newest logs of all members."), nil

@@ -59,6 +59,28 @@ func TestLoneMarkerIsNoBacklog(t *testing.T) {
 }
 
 // librdkafka does not acknowledge a marker that comes alone, so a drained queue keeps a lag of many markers.
+// Each transaction is followed by an aborted one, whose offsets are in no log. The member leaves markers unacknowledged.
+func TestMarkersBetweenHolesRaiseNoAlarm(t *testing.T) {
+	t.Parallel()
+	m := new(Log).Member("pod-a")
+	for i := range int64(20) {
+		m.Deliver(float64(i), 4*i+2, 4*i+2, 1).Ack(float64(i)+0.1, "accept")
+		m.Deliver(float64(i)+0.5, 4*i+3, 4*i+3, 1, 4*i+3)
+	}
+
+	for name, options := range map[string]ledger.Options{"all logs": {}, "one proxy": {Window: 10 * time.Minute}} {
+		for _, records := range []int64{0, 1} {
+			facts := standing{at: 120, start: 3, lag: 20 + records, end: 80 + records}.brokers(m)
+			facts.OneProxy = options.Window > 0
+			facts.Brokers.Groups["billing"].Members = nil
+			row := reportOn(m.String(), options, facts).Topics[0]
+			if (row.Checks[KeepsUp] == Found) != (records > 0) {
+				t.Errorf("%s, %d records wait: got %+v, want a finding only for a record", name, records, row)
+			}
+		}
+	}
+}
+
 func TestUnacknowledgedMarkersHaveNotWaited(t *testing.T) {
 	t.Parallel()
 	m := new(Log).Member("pod-a")

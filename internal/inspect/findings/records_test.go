@@ -5,10 +5,12 @@ import (
 	"math"
 	"reflect"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
+	"github.com/ackproxy/ackproxy/internal/kafka/sharelag"
 
 	. "github.com/ackproxy/ackproxy/internal/testkit/logtest"
 )
@@ -206,6 +208,20 @@ func TestLogBeginsAfterTheDeliveryOfAMarker(t *testing.T) {
 	l.Member("pod-a").Deliver(0, 7, 7, Limit, 7).Expire()
 	if r := read(t, New(ledger.Options{}), l.Lines()[1:]).Snapshot(ledger.ExternalFacts{}); len(r.Findings) > 0 {
 		t.Errorf("findings: got %q, want none", brief(r))
+	}
+}
+
+func TestMarkerBeforeTheLogIsNoLossWithOtherEvidence(t *testing.T) {
+	var l Log
+	m := l.Member("pod-a")
+	m.Deliver(5, 7, 7, Limit, 7).Expire()
+	m.Requests(0, 1, 3, EmptyFetches)
+	lines := slices.DeleteFunc(l.Lines(), func(line string) bool { return strings.Contains(line, "share.acquire") })
+
+	config := sharelag.Config{sharelag.DeliveryLimit: fmt.Sprint(Limit)}
+	facts := standing{at: 100, start: 8, end: 8, config: config}.brokers(m)
+	if r := read(t, New(ledger.Options{}), lines).Snapshot(facts); len(ofKind(r, Lost)) > 0 {
+		t.Errorf("findings: got %q, want no loss", brief(r))
 	}
 }
 

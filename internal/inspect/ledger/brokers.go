@@ -199,10 +199,21 @@ func (v *View) BrokersFailed(t *Topic, during Span) bool {
 	return f != nil && failedAt(during.From) && failedAt(during.To)
 }
 
+// mayHaveWaitedDuring reports whether a member has neither left well before an outage, nor come well after it.
+func (v *View) mayHaveWaitedDuring(m *Member, outage Span) bool {
+	hasLeftBefore := v.IsGone(m) && m.LastSeen.Add(maxIdleEventGap) < outage.From
+	return !hasLeftBefore && m.FirstSeen <= outage.To.Add(MinTroubleDuration)
+}
+
 // longestStallInOutage returns the part of an outage in which a partition, or for all brokers a proxy, had no delivery.
 // Brokers that restart in turn hand their partitions over first, and open connections outlive a failure of DNS.
 func (v *View) longestStallInOutage(t *Topic, o *SharedOutage) (longest Span) {
-	idle := maps.Clone(o.Proxies)
+	idle := map[string]bool{}
+	for _, s := range v.Series[t] {
+		if proxy := s.Member.Client.Proxy; o.Proxies[proxy] && v.mayHaveWaitedDuring(s.Member, o.Span) {
+			idle[proxy] = true
+		}
+	}
 	for _, s := range v.Series[t] {
 		// its ends are not exact
 		if (&Work{Cells: s.Cells}).SumStartingIn(o.From.Add(MinTroubleDuration/2),
@@ -216,7 +227,9 @@ func (v *View) longestStallInOutage(t *Topic, o *SharedOutage) (longest Span) {
 	}
 
 	for _, p := range v.PausesOf(t) {
-		causedByOutage := !p.Closed && p.Extended(outageDetectionDelay).Overlaps(o.Span) && o.Brokers[p.upstream]
+		beganWithOutage := o.From <= p.From.Add(micros.Minute).Add(outageDetectionDelay) // or else the topic was idle
+		overlapsOutage := p.Extended(outageDetectionDelay).Overlaps(o.Span) && o.Brokers[p.upstream]
+		causedByOutage := !p.Closed && beganWithOutage && overlapsOutage
 		if causedByOutage && p.Length() > longest.Length() {
 			longest = Span{From: p.From, To: max(min(p.To, o.To), p.From), Ongoing: p.Ongoing && o.Ongoing}
 		}

@@ -216,7 +216,7 @@ func (l *Ledger) addExpiredCounts(b *Batch, delivery *deliveryRange, status *sto
 // mayBeTransactionMarker reports whether a range that nobody acknowledged may be a transaction marker. Only the event
 // of its delivery would tell, and that is from before the events that were read.
 func (l *ledgerState) mayBeTransactionMarker(b *Batch, delivery *deliveryRange) bool {
-	predatesLog := delivery.hasAnyFlag(flagNoAcquireEvent) && b.Acquired < b.Member.Origin.firstAt
+	predatesLog := delivery.hasAnyFlag(flagNoAcquireEvent) && b.Acquired < b.Member.Origin.loggedSince
 	return predatesLog && delivery.size() == 1 && !delivery.hasAnyFlag(flagAcked|flagReleased)
 }
 

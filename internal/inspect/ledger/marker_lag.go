@@ -59,12 +59,7 @@ func (account *Account) MarkersInLag() int64 {
 	}
 
 	p := account.Broker
-	var logged int64
-	for r := range account.markers.Within(max(p.Start, p.Log.Start), p.Log.End-1) {
-		if r.Value {
-			logged += r.Size()
-		}
-	}
+	logged := account.countLoggedMarkers()
 	if logged == 0 || p.Log.Arrived == nil {
 		return 0
 	}
@@ -72,6 +67,35 @@ func (account *Account) MarkersInLag() int64 {
 	waiting, held := account.Unsettled()
 	unexplained := *p.Lag - max(waiting+held, p.Log.Arrived[Age10s]) // the log may be newer than the lag
 	return min(max(unexplained, 0), logged)
+}
+
+// countLoggedMarkers counts the markers from the start offset on. The log does not say which of them are settled.
+func (account *Account) countLoggedMarkers() (logged int64) {
+	p := account.Broker
+	for r := range account.markers.Within(max(p.Start, p.Log.Start), p.Log.End-1) {
+		if r.Value {
+			logged += r.Size()
+		}
+	}
+	return logged
+}
+
+// MayOldLagBeMarkers reports whether the logged markers can explain the old part of the lag, and no record is known to
+// be in it. Offsets that are in no log then need not be waiting: they can be aborted, or have passed another proxy. It
+// needs Broker.HasLag and Log.Arrived.
+func (account *Account) MayOldLagBeMarkers() bool {
+	p := account.Broker
+	for latest := range account.unsettled.Within(max(p.Start, p.Log.Start), p.Log.End-1) {
+		if latest.Value.member != nil && latest.Value.state.awaitsRedelivery() {
+			return false
+		}
+	}
+
+	_, held := account.Unsettled()
+	arrived := p.Log.Arrived[Age10s]
+	undelivered := p.Log.End - max(account.DeliveredEnd(), p.Passed())
+	markers := account.countLoggedMarkers()
+	return markers > 0 && undelivered <= arrived && *p.Lag-held-arrived <= markers
 }
 
 // hasOnlyMarkersAsOldLag reports whether the lag consists of markers, held records and new records.

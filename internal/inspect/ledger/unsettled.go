@@ -101,7 +101,9 @@ func (v *View) unsettledStateOf(b *Batch, delivery *deliveryRange, status *story
 		return stateArchivedUnlogged
 	case result.Cause == story.BrokerGone:
 		return stateBrokerClosed
-	case result.State.Settled() && isLastDelivery && !v.mayBeTransactionMarker(b, delivery):
+	case result.State.Settled() && isLastDelivery && v.mayBeTransactionMarker(b, delivery):
+		return stateUnknown
+	case result.State.Settled() && isLastDelivery:
 		return stateArchived
 	case result.State == story.Acquired, result.State == story.Unknown:
 		return stateUnknown
