@@ -17,6 +17,7 @@ SELECT
     verdict, error,
     JSONExtractString(line, 'lease', 'reason') AS reason,
     arrayFirst(d -> arrayExists(r -> wanted BETWEEN r.first AND r.last, d.ranges), dead_letters).topic AS dead_letter_topic,
+    has(JSONExtract(line, 'lease', 'markers', 'Array(Int64)'), wanted) AS is_marker,
     topic_id, line
 FROM (
     SELECT * FROM ackproxy.audit
@@ -25,8 +26,9 @@ FROM (
         AND hasAny(offset_blocks, [cityHash64({partition:Int32}, intDiv({offset:Int64}, 1024)), cityHash64({partition:Int32}, toInt64(-1))])
         AND arrayExists(r -> {offset:Int64} BETWEEN r.first AND r.last, offsets)
     QUALIFY max(topic != '') OVER (PARTITION BY topic_id)
-        -- Any client can acknowledge any offset. A group counts once the broker has delivered the record or agreed.
-        AND max(verdict != 'refused' OR JSONLength(line, 'ack', 'delivery') > 0) OVER (PARTITION BY topic_id, share_group)
+        -- Any client can acknowledge any offset. That counts if the broker has agreed, or the member has had the record.
+        AND max(verdict = 'accepted' OR NOT has(JSONExtract(line, 'anomalies', 'Array(String)'), 'ack_not_held'))
+            OVER (PARTITION BY topic_id, share_group, JSONExtractString(line, 'actor', 'member_id'))
     LIMIT 1 BY stream, seq, hash
 )
 ORDER BY time, stream, seq;
