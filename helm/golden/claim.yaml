@@ -10,8 +10,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.12.0
-    helm.sh/chart: ackproxy-0.12.0
+    app.kubernetes.io/version: 0.13.0
+    helm.sh/chart: ackproxy-0.13.0
 spec:
   maxUnavailable: 0
   selector:
@@ -31,8 +31,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.12.0
-    helm.sh/chart: ackproxy-0.12.0
+    app.kubernetes.io/version: 0.13.0
+    helm.sh/chart: ackproxy-0.13.0
 data:
   config.yaml: |
     admin:
@@ -74,8 +74,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.12.0
-    helm.sh/chart: ackproxy-0.12.0
+    app.kubernetes.io/version: 0.13.0
+    helm.sh/chart: ackproxy-0.13.0
 spec:
   type: ClusterIP
   selector:
@@ -101,8 +101,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.12.0
-    helm.sh/chart: ackproxy-0.12.0
+    app.kubernetes.io/version: 0.13.0
+    helm.sh/chart: ackproxy-0.13.0
 spec:
   replicas: 1
   selector:
@@ -115,14 +115,14 @@ spec:
   template:
     metadata:
       annotations:
-        checksum/config: d59c7ef4506a18f56c229987c6bb4e5ced8276cfb3ee3e13fa6dbcef5802a4ab
+        checksum/config: e193bdb45eb97b6b2d0835416f99d6e1d66feb954cb91bbea59cfd2df423ed75
       labels:
         app.kubernetes.io/component: gateway
         app.kubernetes.io/instance: edge
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/name: ackproxy
-        app.kubernetes.io/version: 0.12.0
-        helm.sh/chart: ackproxy-0.12.0
+        app.kubernetes.io/version: 0.13.0
+        helm.sh/chart: ackproxy-0.13.0
     spec:
       serviceAccountName: own
       automountServiceAccountToken: false
@@ -139,7 +139,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: ackproxy
-          image: ghcr.io/ackproxy/ackproxy:0.12.0
+          image: ghcr.io/ackproxy/ackproxy:0.13.0
           imagePullPolicy: IfNotPresent
           args:
             - run

@@ -10,8 +10,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.12.0
-    helm.sh/chart: ackproxy-0.12.0
+    app.kubernetes.io/version: 0.13.0
+    helm.sh/chart: ackproxy-0.13.0
 automountServiceAccountToken: false
 ---
 # Source: ackproxy/templates/configmap.yaml
@@ -25,8 +25,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.12.0
-    helm.sh/chart: ackproxy-0.12.0
+    app.kubernetes.io/version: 0.13.0
+    helm.sh/chart: ackproxy-0.13.0
 data:
   config.yaml: |
     admin:
@@ -70,8 +70,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.12.0
-    helm.sh/chart: ackproxy-0.12.0
+    app.kubernetes.io/version: 0.13.0
+    helm.sh/chart: ackproxy-0.13.0
 spec:
   type: ClusterIP
   selector:
@@ -103,8 +103,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.12.0
-    helm.sh/chart: ackproxy-0.12.0
+    app.kubernetes.io/version: 0.13.0
+    helm.sh/chart: ackproxy-0.13.0
 spec:
   replicas: 1
   selector:
@@ -120,14 +120,14 @@ spec:
   template:
     metadata:
       annotations:
-        checksum/config: 8ec9ae5ec743cf510fb2d1bb5896538e6a9315938909e5da22233cfced87c8bc
+        checksum/config: 30b2f4bf9268e8face3c6853e067a4e06a76f88145fa31d8c4095c39dcbb81b1
       labels:
         app.kubernetes.io/component: gateway
         app.kubernetes.io/instance: edge
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/name: ackproxy
-        app.kubernetes.io/version: 0.12.0
-        helm.sh/chart: ackproxy-0.12.0
+        app.kubernetes.io/version: 0.13.0
+        helm.sh/chart: ackproxy-0.13.0
     spec:
       serviceAccountName: edge-ackproxy
       automountServiceAccountToken: false
@@ -144,7 +144,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: ackproxy
-          image: ghcr.io/ackproxy/ackproxy:0.12.0
+          image: ghcr.io/ackproxy/ackproxy:0.13.0
           imagePullPolicy: IfNotPresent
           args:
             - run

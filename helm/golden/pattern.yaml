@@ -10,8 +10,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.12.0
-    helm.sh/chart: ackproxy-0.12.0
+    app.kubernetes.io/version: 0.13.0
+    helm.sh/chart: ackproxy-0.13.0
 automountServiceAccountToken: false
 ---
 # Source: ackproxy/templates/configmap.yaml
@@ -25,8 +25,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.12.0
-    helm.sh/chart: ackproxy-0.12.0
+    app.kubernetes.io/version: 0.13.0
+    helm.sh/chart: ackproxy-0.13.0
 data:
   config.yaml: |
     admin:
@@ -73,8 +73,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.12.0
-    helm.sh/chart: ackproxy-0.12.0
+    app.kubernetes.io/version: 0.13.0
+    helm.sh/chart: ackproxy-0.13.0
 spec:
   type: ClusterIP
   selector:
@@ -106,8 +106,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.12.0
-    helm.sh/chart: ackproxy-0.12.0
+    app.kubernetes.io/version: 0.13.0
+    helm.sh/chart: ackproxy-0.13.0
 spec:
   replicas: 2
   selector:
@@ -123,14 +123,14 @@ spec:
   template:
     metadata:
       annotations:
-        checksum/config: 9daab9ccfd119616d3b30bc897bab3cc1be905aae019a7189da2a3479371eef1
+        checksum/config: 4cbd1309606f2e90b22d07f5cb95f817b8c8ca97e8638537805466282a0f77d5
       labels:
         app.kubernetes.io/component: gateway
         app.kubernetes.io/instance: edge
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/name: ackproxy
-        app.kubernetes.io/version: 0.12.0
-        helm.sh/chart: ackproxy-0.12.0
+        app.kubernetes.io/version: 0.13.0
+        helm.sh/chart: ackproxy-0.13.0
     spec:
       serviceAccountName: edge-ackproxy
       automountServiceAccountToken: false
@@ -147,7 +147,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: ackproxy
-          image: ghcr.io/ackproxy/ackproxy:0.12.0
+          image: ghcr.io/ackproxy/ackproxy:0.13.0
           imagePullPolicy: IfNotPresent
           args:
             - run

@@ -10,8 +10,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.12.0
-    helm.sh/chart: ackproxy-0.12.0
+    app.kubernetes.io/version: 0.13.0
+    helm.sh/chart: ackproxy-0.13.0
 spec:
   maxUnavailable: 1
   selector:
@@ -31,8 +31,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.12.0
-    helm.sh/chart: ackproxy-0.12.0
+    app.kubernetes.io/version: 0.13.0
+    helm.sh/chart: ackproxy-0.13.0
 data:
   config.yaml: |
     admin:
@@ -74,8 +74,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.12.0
-    helm.sh/chart: ackproxy-0.12.0
+    app.kubernetes.io/version: 0.13.0
+    helm.sh/chart: ackproxy-0.13.0
   annotations:
     example.com/backup: "true"
 spec:
@@ -97,8 +97,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.12.0
-    helm.sh/chart: ackproxy-0.12.0
+    app.kubernetes.io/version: 0.13.0
+    helm.sh/chart: ackproxy-0.13.0
 spec:
   type: ClusterIP
   selector:
@@ -124,8 +124,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.12.0
-    helm.sh/chart: ackproxy-0.12.0
+    app.kubernetes.io/version: 0.13.0
+    helm.sh/chart: ackproxy-0.13.0
 spec:
   replicas: 1
   selector:
@@ -138,14 +138,14 @@ spec:
   template:
     metadata:
       annotations:
-        checksum/config: 5230a290e96cff87615682ad8eee6806a7c8633cd0ddd8b36a1451c8e6995ffc
+        checksum/config: 9de8ed44f878430943751e0574a51157beb1efe5775e06b3d845006064cd419a
       labels:
         app.kubernetes.io/component: gateway
         app.kubernetes.io/instance: edge
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/name: ackproxy
-        app.kubernetes.io/version: 0.12.0
-        helm.sh/chart: ackproxy-0.12.0
+        app.kubernetes.io/version: 0.13.0
+        helm.sh/chart: ackproxy-0.13.0
     spec:
       serviceAccountName: default
       automountServiceAccountToken: false
@@ -162,7 +162,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: ackproxy
-          image: ghcr.io/ackproxy/ackproxy:0.12.0
+          image: ghcr.io/ackproxy/ackproxy:0.13.0
           imagePullPolicy: IfNotPresent
           args:
             - run

@@ -10,8 +10,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.12.0
-    helm.sh/chart: ackproxy-0.12.0
+    app.kubernetes.io/version: 0.13.0
+    helm.sh/chart: ackproxy-0.13.0
 automountServiceAccountToken: false
 ---
 # Source: ackproxy/templates/configmap.yaml
@@ -25,8 +25,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.12.0
-    helm.sh/chart: ackproxy-0.12.0
+    app.kubernetes.io/version: 0.13.0
+    helm.sh/chart: ackproxy-0.13.0
 data:
   config.yaml: |
     admin:
@@ -83,8 +83,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.12.0
-    helm.sh/chart: ackproxy-0.12.0
+    app.kubernetes.io/version: 0.13.0
+    helm.sh/chart: ackproxy-0.13.0
 spec:
   type: ClusterIP
   selector:
@@ -113,8 +113,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.12.0
-    helm.sh/chart: ackproxy-0.12.0
+    app.kubernetes.io/version: 0.13.0
+    helm.sh/chart: ackproxy-0.13.0
 spec:
   replicas: 1
   selector:
@@ -130,14 +130,14 @@ spec:
   template:
     metadata:
       annotations:
-        checksum/config: b65ec75526dad25995026ec84c4ec4e053832c1f0f8cbdac38387e09c946f2a6
+        checksum/config: dc024e239dbfdcaea023f01e214311fc10d6fda994ae2ea74c570f2b360013e0
       labels:
         app.kubernetes.io/component: gateway
         app.kubernetes.io/instance: edge
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/name: ackproxy
-        app.kubernetes.io/version: 0.12.0
-        helm.sh/chart: ackproxy-0.12.0
+        app.kubernetes.io/version: 0.13.0
+        helm.sh/chart: ackproxy-0.13.0
     spec:
       serviceAccountName: edge-ackproxy
       automountServiceAccountToken: false
@@ -154,7 +154,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: ackproxy
-          image: ghcr.io/ackproxy/ackproxy:0.12.0
+          image: ghcr.io/ackproxy/ackproxy:0.13.0
           imagePullPolicy: IfNotPresent
           args:
             - run
