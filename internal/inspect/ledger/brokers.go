@@ -199,10 +199,16 @@ func (v *View) BrokersFailed(t *Topic, during Span) bool {
 	return f != nil && failedAt(during.From) && failedAt(during.To)
 }
 
-// mayHaveWaitedDuring reports whether a member has neither left well before an outage, nor come well after it.
+// mayHaveWaitedDuring reports whether a member has neither closed its session well before an outage, nor come after it.
+// Its own times are those of its records, so an idle member shows only in the fetches of its group.
 func (v *View) mayHaveWaitedDuring(m *Member, outage Span) bool {
-	hasLeftBefore := v.IsGone(m) && m.LastSeen.Add(maxIdleEventGap) < outage.From
-	return !hasLeftBefore && m.FirstSeen <= outage.To.Add(MinTroubleDuration)
+	closedAt := max(m.ClosedAt, m.leftAt)
+	waitedUntil := m.Origin.waited[m.Group]
+	hasClosedBefore := closedAt > 0 && v.IsGone(m) && max(closedAt, m.LastSeen).Add(maxIdleEventGap) < outage.From
+	hasLeftBefore := hasClosedBefore && waitedUntil.Add(maxIdleEventGap) < outage.From
+
+	arrivedAt := Earliest(m.FirstSeen, m.Origin.firstWaited[m.Group])
+	return !hasLeftBefore && arrivedAt <= outage.To.Add(MinTroubleDuration)
 }
 
 // longestStallInOutage returns the part of an outage in which a partition, or for all brokers a proxy, had no delivery.

@@ -86,7 +86,9 @@ func (account *Account) countLoggedMarkers() (logged int64) {
 func (account *Account) MayOldLagBeMarkers() bool {
 	p := account.Broker
 	for latest := range account.unsettled.Within(max(p.Start, p.Log.Start), p.Log.End-1) {
-		if latest.Value.member != nil && latest.Value.state.awaitsRedelivery() {
+		state := latest.Value.state
+		mayWait := state.awaitsRedelivery() || state == stateBrokerClosed || state == stateUnknown
+		if latest.Value.member != nil && mayWait {
 			return false
 		}
 	}

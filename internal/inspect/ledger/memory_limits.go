@@ -403,6 +403,7 @@ func (l *Ledger) evictBefore(from micros.Time) {
 	for id, s := range l.Streams {
 		s.served.evictBefore(from)
 		s.waited.evictBefore(from.Add(-2 * micros.Minute)) // a member waits for up to a minute beyond its last event
+		maps.DeleteFunc(s.firstWaited, func(group string, _ micros.Time) bool { return !s.waited.has(group) })
 		if s.Last < from && !streams[s] && !withLetters[s] {
 			l.Used.SequenceRuns -= s.readSequences.Len()
 			delete(l.Streams, id)

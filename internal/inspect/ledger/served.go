@@ -42,6 +42,17 @@ func (s *Stream) recordGroupActivity(in *groupTimes, group string, at micros.Tim
 	}
 }
 
+// recordWaitingGroup adds an event that shows a member of a group without records.
+func (s *Stream) recordWaitingGroup(group string, at micros.Time) {
+	s.recordGroupActivity(&s.waited, group, at)
+	if first, known := s.firstWaited[group]; s.waited.has(group) && (!known || at < first) {
+		if s.firstWaited == nil {
+			s.firstWaited = groupTimes{}
+		}
+		s.firstWaited[strings.Clone(group)] = at
+	}
+}
+
 // servedGroupsByProxy returns the groups of each proxy that has delivered records, including those whose members only
 // wait there. It leaves out a proxy with too many.
 func (v *View) servedGroupsByProxy() map[string]map[string]bool {

@@ -88,6 +88,7 @@ func (l *Live) serveEvents(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Type", "application/x-ndjson")
 	c := http.NewResponseController(w)
 	_ = c.SetReadDeadline(time.Time{}) // the deadline of the server would cancel the context
+	_ = c.Flush()                      // readers take late headers for a frozen process
 	_ = source.Each(log, func(b source.Batch) error {
 		_ = c.SetWriteDeadline(time.Now().Add(30 * time.Second)) // for a client that has stopped reading
 		if b.Missed > 0 {
