@@ -91,7 +91,7 @@ func (o *aclOptions) warnAboutOtherUser(cmd *cobra.Command, user kafkaclient.Clu
 
 func (o *aclOptions) requireSameCluster(cmd *cobra.Command, user kafkaclient.Cluster) error {
 	const cannotCheck = "cannot check that --user-config and --command-config lead to one cluster: %w\n" +
-		"If they do, leave out --command-config, and put the administrator's brokers and file into the printed commands."
+		"(if they do, leave out --command-config, and put the administrator's brokers and file into the printed commands)"
 	admin, err := loadCluster(cmd, "--command-config", o.adminProperties, o.scriptBrokers())
 	if err != nil {
 		return cli.UsageErrorf(cannotCheck, err)
