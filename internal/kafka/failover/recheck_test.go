@@ -45,6 +45,9 @@ func TestFailedLookupIsRepeated(t *testing.T) {
 				if lookups, moves := n.lookups.Load(), n.moves.Load(); lookups != wantLookups || moves != c.wantMoves {
 					t.Errorf("afterwards: got %d lookups and %d moves, want %d and %d", lookups, moves, wantLookups, c.wantMoves)
 				}
+
+				n.names.mu.Lock()
+				defer n.names.mu.Unlock()
 				if len(n.names.unconfirmed) > 0 {
 					t.Errorf("got the entries %v, want none", n.names.unconfirmed)
 				}
