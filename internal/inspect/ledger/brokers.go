@@ -200,7 +200,7 @@ func (v *View) BrokersFailed(t *Topic, during Span) bool {
 }
 
 // mayHaveWaitedDuring reports whether a member has neither closed its session well before an outage, nor come after it.
-// Its own times are those of its records, so an idle member shows only in the fetches of its group.
+// Only records move a member's own times, so an idle member shows only in the fetches of its group.
 func (v *View) mayHaveWaitedDuring(m *Member, outage Span) bool {
 	closedAt := max(m.ClosedAt, m.leftAt)
 	waitedUntil := m.Origin.waited[m.Group]

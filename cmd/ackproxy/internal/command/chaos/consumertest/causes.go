@@ -19,7 +19,7 @@ type cause struct {
 	details  []string
 }
 
-// addDetail adds a sentence about those of some records that have a property. predicate follows "8 of them".
+// addDetail adds a sentence about the given records that have a property. predicate follows "8 of them".
 func (c *cause) addDetail(records []*recordState, has func(*recordState) bool, predicate string) {
 	subject := "It"
 	switch n := len(filterRecords(records, has)); {
