@@ -134,7 +134,7 @@ func TestPlantedBugs(t *testing.T) {
 				if results[0].OK == (b.check == "") && results[0].has(b.check) && isExplained {
 					r.right.Add(1)
 				} else {
-					verdict.Logf("%+v", results[0])
+					verdict.Logf("%+v\n%+v", results[0].checksNotOK(), results[0]) // a summary shows only the beginning
 				}
 			})
 			if !*all {

@@ -78,6 +78,10 @@ func (r result) explains(text string) bool {
 	})
 }
 
+func (r result) checksNotOK() []check {
+	return slices.DeleteFunc(slices.Clone(r.Checks), func(c check) bool { return c.Status == "ok" })
+}
+
 // has reports whether a check begins with the text, written as "status: what: found".
 func (r result) has(text string) bool {
 	for _, c := range r.Checks {

@@ -81,7 +81,7 @@ func (w evidence) causeOfLosses(lost, all []*recordState) cause {
 		"settled by an Accept that the broker applied, although the consumer got an error or no response")
 
 	// Between frequent kills, many records are both redelivered and accepted just before a kill. That says nothing.
-	isAboutRedeliveries := allRedelivered(accepted)
+	isAboutRedeliveries := !slices.ContainsFunc(accepted, func(e *recordState) bool { return !e.lastHold().isRepeated })
 	if isAboutRedeliveries {
 		c.addRedeliveryDetails(accepted, "accepted")
 	} else {
@@ -108,8 +108,11 @@ func wasKilledAfterAccept(e *recordState) bool {
 // addRedeliveryDetails says how the delivery before the last one has ended. verb is what happened in the last one.
 func (c *cause) addRedeliveryDetails(records []*recordState, verb string) {
 	ending := func(e *recordState) string {
-		if len(e.holds) < 2 {
+		if !e.lastHold().isRepeated {
 			return ""
+		}
+		if len(e.holds) < 2 {
+			return "after a delivery that had not reached the consumer"
 		}
 
 		switch h := e.holds[len(e.holds)-2]; {
@@ -143,7 +146,7 @@ func (w evidence) hasTimes() bool { return len(w.lines) > 0 && !w.lines[0].notBe
 
 func (w evidence) countWorkAfterRedelivery(all []*recordState) int {
 	return w.countRecordsWithLine(all, func(e *recordState, line keyLine) bool {
-		return len(e.holds) > 1 && line.at.After(e.holds[1].deliveredAt)
+		return slices.ContainsFunc(e.holds, func(h *hold) bool { return h.isRepeated && line.at.After(h.deliveredAt) })
 	})
 }
 

@@ -1,6 +1,7 @@
 package consumertest
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -30,5 +31,30 @@ func TestStallNamesLongestHoldAndLock(t *testing.T) {
 		if got := test.causeOfStall().sentence; !strings.Contains(got, want) {
 			t.Errorf("got %q, want %q in it", got, want)
 		}
+	}
+}
+
+// The broker answers the waiting fetch of a killed consumer, too. The next process then gets a redelivery, of which the
+// proxy has seen the first delivery late or not at all.
+func TestLossesAfterDeliveriesToAKilledConsumer(t *testing.T) {
+	start := time.Now()
+	at := func(ms time.Duration) time.Time { return start.Add(ms * time.Millisecond) }
+	killedAt := func(ms time.Duration) *consumerProcess {
+		kill := &injectedFault{ProcessFault: &chaos.ProcessFault{Do: chaos.Kill}, at: at(ms)}
+		return &consumerProcess{signals: []*injectedFault{kill}}
+	}
+	late := &hold{process: killedAt(10), deliveredAt: at(11)}
+	again := &hold{process: killedAt(40), deliveredAt: at(20), isRepeated: true, ackType: policy.Accept, ackedAt: at(30)}
+	lost := []*recordState{
+		{deliveries: 2, finalAckType: policy.Accept, holds: []*hold{late, again}},
+		{deliveries: 1, finalAckType: policy.Accept, holds: []*hold{again}},
+	}
+
+	want := []string{
+		"1 of them was accepted on a redelivery, after the consumer had been killed while it held the record.",
+		"1 of them was accepted on a redelivery, after a delivery that had not reached the consumer.",
+	}
+	if got := (evidence{}).causeOfLosses(lost, lost).details; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }

@@ -13,6 +13,7 @@ import (
 type hold struct {
 	process     *consumerProcess
 	deliveredAt time.Time
+	isRepeated  bool      // the broker had delivered the record before, perhaps to a process that was already dead
 	withPoison  bool      // the same delivery had a poison record
 	ackType     int8      // Accept, Release or Reject; 0 if the process has sent none
 	ackedAt     time.Time // when it was sent
@@ -27,8 +28,15 @@ func (m *member) beginHolds(d *policy.Delivery) {
 	}
 
 	withPoison := slices.ContainsFunc(records, func(e *recordState) bool { return e.Poison })
-	for _, e := range records {
-		e.holds = append(e.holds, &hold{process: m.current, deliveredAt: time.Now(), withPoison: withPoison})
+	for _, a := range d.Acquired {
+		for _, e := range m.trial.tracker.recordsInRange(d.Partition, a.First, a.Last) {
+			e.holds = append(e.holds, &hold{
+				process:     m.current,
+				deliveredAt: time.Now(),
+				isRepeated:  a.DeliveryCount > 1 || len(e.holds) > 0,
+				withPoison:  withPoison,
+			})
+		}
 	}
 }
 
@@ -47,6 +55,10 @@ func (m *member) endHolds(p *policy.Partition) {
 // markFailedAcks records which acknowledgements have failed for the current process, whatever the broker has applied.
 // The caller holds trial.mu.
 func (m *member) markFailedAcks(o *policy.Outcome, d *policy.Decided) {
+	if m.fault != nil && m.fault.Do == chaos.Kill {
+		return // a dead process misses no response
+	}
+
 	code, responded := o.Reply.Code(d.TopicID, d.Index)
 	isEdited := slices.ContainsFunc(o.Decision.Replies, func(edit policy.ReplyEdit) bool {
 		return edit.TopLevel || edit.Partition == d.Index
@@ -90,9 +102,15 @@ func (p *consumerProcess) signalAfter(action chaos.ProcessAction, after time.Tim
 	return time.Time{}
 }
 
-// gotSignal reports whether the process got a signal between the delivery and its acknowledgement, if there was one.
+// gotSignal reports whether a signal has interrupted the hold. A process does not recover from a kill or from SIGTERM, so
+// these also count if a waiting fetch got its records after them.
 func (h *hold) gotSignal(action chaos.ProcessAction) bool {
-	at := h.process.signalAfter(action, h.deliveredAt)
+	var since time.Time
+	if action == chaos.Freeze {
+		since = h.deliveredAt
+	}
+
+	at := h.process.signalAfter(action, since)
 	return !at.IsZero() && (h.ackType == 0 || at.Before(h.ackedAt))
 }
 
