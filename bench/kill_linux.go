@@ -38,17 +38,12 @@ func killCommand(ctx context.Context, args []string) error {
 	}
 
 	b.peersOptions.peers = withLetters
-	if err := b.enter(ctx); err != nil {
-		return err
-	}
-	defer os.RemoveAll(b.dir)
-	defer b.stop()
-	if err := b.start(ctx, args); err != nil {
-		return err
-	}
+	return b.withPeers(ctx, args, func() error { return b.killRepeatedly(ctx, *kills) })
+}
 
+func (b *bench) killRepeatedly(ctx context.Context, kills int) error {
 	total := 0
-	for range *kills {
+	for range kills {
 		requests, missing, err := b.killOnce(ctx, b.peers[0])
 		if err != nil {
 			return err

@@ -135,6 +135,16 @@ func peersCommand(ctx context.Context, args []string) error {
 		b.setups = append(b.setups, peer.DLQ)
 	}
 	b.random = rand.New(rand.NewPCG(b.seed, 0))
+	return b.withPeers(ctx, args, func() error {
+		if err := b.run(ctx, chosen, idle); err != nil {
+			return err
+		}
+		return b.finish()
+	})
+}
+
+// withPeers starts the broker and the proxies, calls measure, and cleans up.
+func (b *bench) withPeers(ctx context.Context, args []string, measure func() error) error {
 	if err := b.enter(ctx); err != nil {
 		return err
 	}
@@ -143,10 +153,7 @@ func peersCommand(ctx context.Context, args []string) error {
 	if err := b.start(ctx, args); err != nil {
 		return err
 	}
-	if err := b.run(ctx, chosen, idle); err != nil {
-		return err
-	}
-	return b.finish()
+	return measure()
 }
 
 // enter builds the proxy, and enters a network namespace. It also creates the directory for the run, which the caller
