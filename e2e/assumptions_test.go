@@ -29,6 +29,10 @@ const assumptionRules = `rules:
 // the audit log must have exactly the deliveries, acknowledgements and lapses that there were.
 //
 // No script sends ApiVersions or Metadata, so the proxy learns nothing from a client's.
+//
+// Three subtests show a limit. Pipelined fetches can each take the whole allowance of a rate, and the member then waits
+// longer. A delay holds up all groups on its connection, within their locks. A rule on client_id takes a member out
+// only if its heartbeats have that id. proxy/second_connection_test.go has the cases that need exact timing.
 func TestAssumptions(t *testing.T) {
 	if gateway.Direct() {
 		t.Skip("the test has controls without ackproxy")

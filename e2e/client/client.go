@@ -1,6 +1,3 @@
-// Package client runs members of share groups for tests, each in its own process: Java's KafkaShareConsumer, librdkafka
-// through confluent-kafka for Python, franz-go's kgo, and kafkats for Node. All take the same arguments, acknowledge by the
-// same pattern and print the same lines.
 package client
 
 import (

@@ -7,6 +7,17 @@
 //	go run ./e2e/run restart -runs 20
 //	go run ./e2e/run truth -records 50000
 //	go run ./e2e/run withhold -seconds 600
+//
+// These fields of the results need an explanation:
+//   - withhold: withheld counts single records. Clients sent some of them again, so redelivered is lower. resets counts
+//     broken share sessions.
+//   - restart: gap_ms is the median of the longest time that a member was without records.
+//   - truth: for unknown records, the audit events themselves must show a reason. assumed counts statements that name
+//     an assumed delivery limit as their condition, fail because the group has another, and hold with the true one. A
+//     run fails if more than 3 % of its records are unknown, or more than 2 % assumed.
+//   - incidents: each scenario is judged from the files and from the audit topic. records counts those that --records
+//     must list. If a busy machine makes a member late against the plan, that scenario is disturbed, and the run is
+//     repeated with a longer lock.
 package main
 
 import (

@@ -1,6 +1,25 @@
 // Command soak runs share consumers through faults of brokers, network and proxies. Each proxied member has a direct one as
 // its control, and Prometheus watches with the shipped rules. All of it runs in network namespaces of its own,
 // which have no route to anywhere else.
+//
+// A rule and a plugin give each rejected record another try. The step new-rules replaces the rule; then the plugin and
+// both rules must have acted for each proxied member. In pause, rate and fit-lock, rules limit the fetches of all
+// proxied groups. The run ends if a member gets a record during the pause, more than its rate, or less than half of
+// what it may get.
+//
+// A row fails if the median pause behind a proxy is above 1.2 times the direct one plus 5 s, or above 5 s for a restart
+// of the proxy (10 s for the longest). Direct members can recover before their time-out by chance: librdkafka does when
+// it refreshes its metadata every 300 s. So a step that fails only the comparison with them is repeated once, and the
+// repeat must pass. A row also fails if a proxied member does not fail over within 200 s, if a record is never
+// finished, or if audit topic and dead letters differ from the members' ledgers. In nat-idle+frozen:3, librdkafka can
+// stall without a proxy, too, so only its ledgers count. In nat-idle-45s+frozen:3, the direct pause counts as 60 s at
+// most.
+//
+// The run also fails if "audit verify" does, or for a page that no fault explains. A fault with an alert must raise it
+// within six minutes, with at most two pages. These must end within three minutes after the fault, or 15 after a loss.
+// One report of the whole run must name each pause of 12 s or more that a fault has caused behind a proxy, and no stall
+// that the ledgers lack. It may omit a pause below 20 s that a delivery to a closed connection has split, or that has
+// room for fewer than ten of the member's usual deliveries. So only an idle machine tests the short pauses.
 package main
 
 import (
