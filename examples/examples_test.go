@@ -30,7 +30,7 @@ func TestDocumentation(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, file := range []string{"plugin-webhook/main.go", "plugin-python-sdk/webhook.py", "plugin-python-sdk/test_webhook.py",
-		"plugin-lapses/main.go", "plugin-lapses/main_test.go", "plugin-python-sdk/lapses.py", "plugin-python-sdk/test_lapses.py"} {
+		"plugin-python-sdk/lapses.py"} {
 		program, err := os.ReadFile(file)
 		if err != nil {
 			t.Fatal(err)

@@ -2,6 +2,10 @@
 // rules for a record's state. Start with Build. It never guesses: it names the gaps in the log and what it assumes, and
 // the state is Unknown if it depends on a gap.
 //
+// The latest delivery determines the state. A gap makes a record Unknown only if it could hide what happened next. For
+// a held record, the gap must be in the log of the holder's proxy. For a waiting record, it can be in the log of any
+// proxy that serves the group. Gaps do not affect a settled record.
+//
 // Each event becomes a fact about an offset (fact.go). Facts are sorted into deliveries (lease_history.go), each with a
 // small state machine (lease.go), and the deliveries are put in order (order.go). Latest is the result, which the web
 // UI keeps for ranges of offsets. Build adds the history of one offset, and fold.go chooses the part that is worth
