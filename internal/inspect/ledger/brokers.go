@@ -207,8 +207,10 @@ func (v *View) mayHaveWaitedDuring(m *Member, outage Span) bool {
 	hasClosedBefore := closedAt > 0 && v.IsGone(m) && max(closedAt, m.LastSeen).Add(maxIdleEventGap) < outage.From
 	hasLeftBefore := hasClosedBefore && waitedUntil.Add(maxIdleEventGap) < outage.From
 
+	// A member that starts during an outage leaves no trace until its back-off has ended, and it has its assignment.
+	const timeToJoin = micros.Minute
 	arrivedAt := Earliest(m.FirstSeen, m.Origin.firstWaited[m.Group])
-	return !hasLeftBefore && arrivedAt <= outage.To.Add(MinTroubleDuration)
+	return !hasLeftBefore && arrivedAt <= outage.To.Add(timeToJoin)
 }
 
 // longestStallInOutage returns the part of an outage in which a partition, or for all brokers a proxy, had no delivery.

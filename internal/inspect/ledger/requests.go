@@ -62,7 +62,7 @@ func (l *Ledger) applyRequestsEvent(e *story.Event, s *Stream) {
 
 	confirmed := empty || r.Confirmed
 	if confirmed {
-		s.recordWaitingGroup(e.Target.Group, at)
+		s.recordWaitingGroup(e.Target.Group, from, at)
 		l.sightings.recordRequests(e.Target.Group, e.Actor.MemberID, at)
 	}
 	if at < l.Since {

@@ -43,13 +43,13 @@ func (s *Stream) recordGroupActivity(in *groupTimes, group string, at micros.Tim
 }
 
 // recordWaitingGroup adds an event that shows a member of a group without records.
-func (s *Stream) recordWaitingGroup(group string, at micros.Time) {
-	s.recordGroupActivity(&s.waited, group, at)
-	if first, known := s.firstWaited[group]; s.waited.has(group) && (!known || at < first) {
+func (s *Stream) recordWaitingGroup(group string, from, to micros.Time) {
+	s.recordGroupActivity(&s.waited, group, to)
+	if first, known := s.firstWaited[group]; s.waited.has(group) && (!known || from < first) {
 		if s.firstWaited == nil {
 			s.firstWaited = groupTimes{}
 		}
-		s.firstWaited[strings.Clone(group)] = at
+		s.firstWaited[strings.Clone(group)] = from
 	}
 }
 
