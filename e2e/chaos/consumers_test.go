@@ -64,12 +64,13 @@ var moreBugs = []bug{
 	{"backs-off-for-good", "consumer-freeze", slow, ""},
 }
 
-// explanations has what the output must say about a bug, so that a reader can name it.
+// explanations has what the output must say about a bug, so that a reader can name it. The details that depend on
+// the moment of a kill are tested with fixed times, in package consumertest.
 var explanations = map[string]string{
-	"acks-first":              "before the consumer was killed",
+	"acks-first":              "for which it showed no finished work",
 	"trusts-failed-ack":       "although the consumer got an error or no response",
 	"not-idempotent":          "repeated its work",
-	"skips-redeliveries":      "accepted on a redelivery, after the consumer had been killed",
+	"skips-redeliveries":      "accepted on a redelivery",
 	"accepts-rest-on-sigterm": "accepted during the shutdown, after SIGTERM",
 	"exits-on-failed-ack":     "an error or no response for an acknowledgement",
 	"exits-on-poison":         "received a poison record",

@@ -248,7 +248,8 @@ func TestGapIsNotRepeatedAfterACrash(t *testing.T) {
 	slow.open()
 	testkit.Eventually(t, "the gap to be written and secured", func() bool {
 		isGap := func(line string) bool { return strings.Contains(line, `"kind":"gap"`) }
-		return slices.ContainsFunc(slow.lines(), isGap) && len(leftIn(t, cfg.StateDir)) == 0
+		isWritten := slices.ContainsFunc(slow.lines(), isGap) && a.stream.Cursors()[0].Waiting() == 0
+		return isWritten && len(leftIn(t, cfg.StateDir)) == 0
 	})
 	cfg.StateDir = crashed(t, cfg.StateDir)
 	stop(t, a)

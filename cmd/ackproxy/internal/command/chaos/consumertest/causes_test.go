@@ -58,3 +58,19 @@ func TestLossesAfterDeliveriesToAKilledConsumer(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
+
+func TestLossesJustBeforeAKill(t *testing.T) {
+	start := time.Now()
+	kill := &injectedFault{ProcessFault: &chaos.ProcessFault{Do: chaos.Kill}, at: start.Add(5 * time.Second)}
+	process := &consumerProcess{signals: []*injectedFault{kill}}
+	acceptedAfter := func(d time.Duration) *recordState {
+		h := &hold{process: process, deliveredAt: start, ackType: policy.Accept, ackedAt: start.Add(d)}
+		return &recordState{deliveries: 1, finalAckType: policy.Accept, holds: []*hold{h}}
+	}
+	lost := []*recordState{acceptedAfter(time.Second), acceptedAfter(4900 * time.Millisecond)}
+
+	want := []string{"1 of them was accepted less than a second before the consumer was killed."}
+	if got := (evidence{}).causeOfLosses(lost, lost).details; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
