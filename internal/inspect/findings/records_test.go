@@ -278,13 +278,16 @@ func TestLinesWithoutTheTimeOfTheirDelivery(t *testing.T) {
 func TestLinesThatAreRecoveredAgain(t *testing.T) {
 	var l Log
 	l.Member("pod-a").Deliver(0, 0, 9, 1).Ack(1, "accept")
-	again := strings.NewReplacer(`"id":"pod-a/1"`, `"id":"pod-a/2"`, `"actor":`, `"recovered_from":"pod-a/1","actor":`,
-		Accepted, NoAnswer).Replace(l.String())
-	a := New(ledger.Options{})
-	addAll(a, []byte(l.String()+again))
-	if r := a.Snapshot(ledger.ExternalFacts{}); len(r.Findings) > 0 ||
-		r.Topics[0].Counts != (ledger.Counts{Delivered: 10, Accepted: 10}) {
-		t.Errorf("report: got %+v, want no findings, 10 delivered and 10 accepted", r)
+	// A copy has the broker's verdict if the run was killed while another sink still lacked the line.
+	for _, verdict := range []string{NoAnswer, Accepted} {
+		again := strings.NewReplacer(`"id":"pod-a/1"`, `"id":"pod-a/2"`, `"actor":`, `"recovered_from":"pod-a/1","actor":`,
+			Accepted, verdict).Replace(l.String())
+		a := New(ledger.Options{})
+		addAll(a, []byte(l.String()+again))
+		if r := a.Snapshot(ledger.ExternalFacts{}); len(r.Findings) > 0 ||
+			r.Topics[0].Counts != (ledger.Counts{Delivered: 10, Accepted: 10}) {
+			t.Errorf("%s: got %+v, want no findings, 10 delivered and 10 accepted", verdict, r)
+		}
 	}
 }
 

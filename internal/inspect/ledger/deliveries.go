@@ -346,9 +346,11 @@ func (l *Ledger) forEachRangeOfDelivery(
 			marker := p.markers.At(first, end)
 			known := p.History.At(first, marker.Last)
 			end = known.Last
+			isKnown := known.Value.hasDeliveryCount(template.deliveryCount)
 			switch {
 			case marker.Value:
-			case !known.Value.hasDeliveryCount(template.deliveryCount) || hasAppliedFinalAck(e, first):
+			case isKnown && e.Type == event.TypeAck && e.RecoveredFrom != "": // the killed run has written it, too
+			case !isKnown || hasAppliedFinalAck(e, first):
 				delivery = l.addNewDelivery(b, template, first, end)
 			case e.Type != event.TypeAck && e.Lease.Reason != event.ReasonReleased &&
 				b.Acquired < b.Member.Origin.readSince:
