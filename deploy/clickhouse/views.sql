@@ -37,9 +37,9 @@ ORDER BY time, stream, seq;
 -- order of time, and a hole would look like a loss. So each proxy's lines run from its first to its last in the range.
 CREATE OR REPLACE VIEW ackproxy.lines AS
 WITH (
-    SELECT mapFromArrays(groupArray(toString(stream)), groupArray((first, last)))
+    SELECT mapFromArrays(groupArray(toString(stream)), groupArray((first, last, ended)))
     FROM (
-        SELECT stream, min(seq) AS first, max(seq) AS last FROM ackproxy.audit
+        SELECT stream, min(seq) AS first, max(seq) AS last, max(time) AS ended FROM ackproxy.audit
         WHERE time >= {since:DateTime64(6)} AND time < {until:DateTime64(6)}
         GROUP BY stream
     )
@@ -47,7 +47,8 @@ WITH (
 SELECT line FROM ackproxy.audit
 PREWHERE time BETWEEN {since:DateTime64(6)} - INTERVAL 1 DAY AND {until:DateTime64(6)} + INTERVAL 1 DAY
     AND seq BETWEEN stretches[toString(stream)].1 AND stretches[toString(stream)].2
-ORDER BY stream, seq
+-- A killed run comes before the run that has recovered its events, as in a file.
+ORDER BY stretches[toString(stream)].3, stream, seq
 LIMIT 1 BY stream, seq, hash;
 
 -- The other views are the tables of "ackproxy report". Each takes a time range:
