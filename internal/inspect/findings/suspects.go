@@ -142,7 +142,13 @@ func (d *deviationFromPeers) hasHealthySuccessor() bool {
 		}
 	}
 
-	own := newest.sampleDuring(d.fault, ledger.Span{Ongoing: true})
+	// The threads of a pod restart together, and the last one may have done little yet.
+	var own ledger.Sample
+	for _, work := range members {
+		if work == newest || (work.From > d.subject.First && work.Overlaps(newest.Span)) {
+			own.Add(new(work.sampleDuring(d.fault, ledger.Span{Ongoing: true})))
+		}
+	}
 	return newest.From > d.subject.First && d.isLikePeers(&own) &&
 		sampleDifferenceEvidence(d.fault, &d.subject, &own) >= minEvidence
 }

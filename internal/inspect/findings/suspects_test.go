@@ -110,3 +110,36 @@ func TestFixSparesAPodThatHasRestartedHealthy(t *testing.T) {
 		t.Errorf("got the outliers %+v, want one without a remedy", found)
 	}
 }
+
+// The threads of a pod restart together, but do not get their first records together.
+func TestFixSparesARestartedPodWhoseLastThreadHasDoneLittle(t *testing.T) {
+	t.Parallel()
+	for _, failingThreads := range []int{1, 3} {
+		l, traffic := &Log{Version: "0.12.0"}, newTraffic(1)
+		for pod := range 3 {
+			for thread, restartedAt := range []float64{92, 92, 99} {
+				m := l.Member(fmt.Sprint("pod-", pod))
+				m.Client = fmt.Sprint("thread-", thread)
+				m.ID = fmt.Sprint("m", pod, "-", thread)
+				if pod > 0 {
+					traffic.work(m, 0, 100, 1, 10, 0)
+					continue
+				}
+
+				failureRate := 0.0
+				if thread < failingThreads {
+					failureRate = 1
+				}
+				traffic.work(m, 0, 90, 1, 10, failureRate)
+				m.Close(91, Accepted)
+				m.ID += "+"
+				traffic.work(m, restartedAt, 100, 1, 10, 0)
+			}
+		}
+
+		outliers := ofKind(reportOn(l.String(), ledger.Options{}, ledger.ExternalFacts{}), Outlier)
+		if len(outliers) != 1 || outliers[0].Rule != "" {
+			t.Errorf("%d failing threads: got %+v, want one outlier without a rule", failingThreads, outliers)
+		}
+	}
+}
