@@ -64,10 +64,10 @@ var moreBugs = []bug{
 	{"backs-off-for-good", "consumer-freeze", slow, ""},
 }
 
-// explanations has what the output must say about a bug, so that a reader can name it. The details that depend on
-// the moment of a kill are tested with fixed times, in package consumertest.
+// explanations has a pattern for what the output must say about a bug, so that a reader can name it. The details that
+// depend on the moment of a kill are tested with fixed times, in package consumertest.
 var explanations = map[string]string{
-	"acks-first":              "for which it showed no finished work",
+	"acks-first":              "before the consumer was killed|only after it had sent the Accept",
 	"trusts-failed-ack":       "although the consumer got an error or no response",
 	"not-idempotent":          "repeated its work",
 	"skips-redeliveries":      "accepted on a redelivery",

@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -71,10 +72,10 @@ type check struct {
 	Details                    []string
 }
 
-// explains reports whether the explanation of a failed check has a text.
-func (r result) explains(text string) bool {
+// explains reports whether the explanation of a failed check matches a pattern.
+func (r result) explains(pattern string) bool {
 	return slices.ContainsFunc(r.Checks, func(c check) bool {
-		return c.Cause != "" && strings.Contains(c.Cause+" "+strings.Join(c.Details, " "), text)
+		return c.Cause != "" && regexp.MustCompile(pattern).MatchString(c.Cause+" "+strings.Join(c.Details, " "))
 	})
 }
 
