@@ -79,7 +79,7 @@ func TestAssumptions(t *testing.T) {
 	t.Logf("%d audit lines, %d dead letters", len(lines), len(letters))
 }
 
-// unusualClients has the scripts. README.md lists them by the assumption that they break.
+// unusualClients has the scripts. Each breaks a habit of clients on which a proxy could come to rely.
 var unusualClients = []struct {
 	name   string
 	script func(*rawRun)

@@ -78,7 +78,8 @@ const (
 	scopeHeartbeat // in responses to ShareGroupHeartbeat, after the broker has handled it
 )
 
-// shareErrors lists the errors that brokers return to requests of share groups, and where each can appear.
+// shareErrors lists the errors that brokers return to requests of share groups, and where each can appear. It
+// follows the source of Kafka 4.4.0. FENCED_STATE_EPOCH was not found there, but clients handle it.
 var shareErrors = []struct {
 	errorCode
 	where int

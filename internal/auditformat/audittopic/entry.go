@@ -33,7 +33,7 @@ const (
 	KindHeartbeat = "heartbeat" // all earlier lines of the proxy are in the topic
 	KindLimit     = "limit"     // a copy of an event about a pause or a limit of deliveries
 	KindStatus    = "status"    // a copy of the latest line in which a proxy describes itself
-	KindSpan      = "span"
+	KindSpan      = "span"      // where the events about some offsets are; every event about a delivered record lies in a span
 )
 
 // Entry is the value of a record in the index topic.

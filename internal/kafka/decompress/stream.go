@@ -16,7 +16,8 @@ import (
 const decoderBytes = 256 << 10
 
 // Stream returns a reader for the records of a compressed batch, and about how much memory it will take, in bytes. A
-// window or block above limit gives ErrTooLarge, now or while reading.
+// window or block above limit gives ErrTooLarge, now or while reading. franz-go and librdkafka write a whole batch as
+// one snappy block, so such a batch must fit the limit.
 func Stream(p []byte, codec int16, limit int) (r io.Reader, memory int, err error) {
 	switch codec {
 	case Gzip:
