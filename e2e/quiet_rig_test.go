@@ -17,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/ackproxy/ackproxy/e2e/client"
@@ -59,8 +60,14 @@ type healthyRun struct {
 func startFleetUI(t *testing.T, c *kafka.Cluster) string {
 	program, err := gateway.Program()
 	noError(t, err)
-	// A proxy creates the audit topic.
+	// A proxy creates the audit topic. Until then, the web UI would rightly warn that it cannot read it.
 	proxy(t, c, gateway.Options{Args: []string{"--audit", "kafka:" + quietAuditTopic}})
+	testkit.Eventually(t, "the first entry in the audit topic's index", func() bool {
+		ends, err := kadm.NewClient(c.Client()).ListEndOffsets(t.Context(), quietAuditTopic+".index")
+		var entries int64
+		ends.Each(func(end kadm.ListedOffset) { entries += max(end.Offset, 0) })
+		return err == nil && entries > 0
+	})
 
 	admin := testkit.UnusedAddress(t)
 	args := []string{"live", "--admin", admin, "--from", "kafka://" + c.Bootstrap() + "/" + quietAuditTopic}
