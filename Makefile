@@ -146,12 +146,12 @@ gofmt:
 	@out=$$(gofmt -l $$(git ls-files -co --exclude-standard '*.go' | grep -vxFe "$$(git ls-files -d)")) && test -z "$$out" || { echo "not formatted; run: gofmt -w" $$out; exit 1; }
 
 vet:
-	go vet -tags dist,frameworks,k8s,logins,machine,opensearch,pictures,playground,quiet,rules,slowbrokers,targets ./...
+	go vet -tags dist,frameworks,k8s,logins,machine,opensearch,pictures,playground,quiet,rules,simulation,slowbrokers,targets ./...
 	go vet -tags nochaos ./cmd/ackproxy
 	go vet -C packaging/image .
 
 staticcheck:
-	.ci/tool staticcheck -tags dist,targets ./...
+	.ci/tool staticcheck -tags dist,simulation,targets ./...
 
 lint-scripts: ## run ruff, mypy, ESLint and tsc
 	.ci/lint/run

@@ -85,7 +85,7 @@ memory-limit: ## work off a backlog of large records in cgroups of 64 and 128 Mi
 	go run ./e2e/memorylimit -metadata
 
 ##@ Long runs: the audit log and reports
-.PHONY: fleet audit-faults audit-truth incidents quiet simulation
+.PHONY: fleet audit-faults audit-truth incidents quiet simulation rejudge
 
 fleet: ## kill a pod, kill a proxy 100 times, and stop the audit cluster for a minute (10 minutes)
 	E2E_FLEET_RECORDS=1500 E2E_FLEET_KILLS=100 E2E_FLEET_OUTAGE=60s go test -v -count 1 -timeout 60m -run TestFleet ./e2e
@@ -106,8 +106,14 @@ incidents: ## stage each finding of "ackproxy report" and its healthy twins, for
 quiet: ## run ten healthy queues, and fail for any finding or worrying note of report or the web UI (3 minutes)
 	go test -tags quiet -v -count 1 -timeout 20m -run TestQuiet ./e2e
 
-simulation: ## compare the answers of "ackproxy report" with the ledgers of 720 simulated runs
-	go test ./internal/inspect/findings -run Simulated -seeds 15
+simulation: RUNS = 200
+simulation: ## judge report and explain by the truth of RUNS (200) new simulated runs; SEED=N is the first (3 minutes)
+	go test -vet=off -tags simulation,synctests -count 1 -timeout 0 ./cmd/ackproxy/internal/simulation -run TestSeeds \
+	  -first $(or $(SEED),0) -runs $(RUNS) -save '$(CURDIR)/bin/simulation' $(SIMULATION)
+
+rejudge: SAVED = bin/simulation
+rejudge: ## judge the runs again that a failed simulation has saved; SAVED names another directory
+	go test -vet=off -count 1 ./cmd/ackproxy/internal/simulation -run TestSavedRuns -saved '$(abspath $(SAVED))/*'
 
 ##@ Benchmarks
 .PHONY: bench redrive-scale bench-fleet bench-auditor

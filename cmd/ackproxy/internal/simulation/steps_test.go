@@ -1,0 +1,181 @@
+//go:build simulation
+
+package simulation
+
+import (
+	"context"
+	"errors"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// triggers wakes the steps that wait for an event.
+type triggers struct {
+	mu      sync.Mutex
+	waiting map[trigger][]chan struct{}
+}
+
+func (t *triggers) fire(event trigger) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, fired := range t.waiting[event] {
+		close(fired)
+	}
+	delete(t.waiting, event)
+}
+
+// await returns with the next such event. Other steps may prevent that, so it also returns after a while.
+func (t *triggers) await(event trigger) {
+	fired := make(chan struct{})
+	t.mu.Lock()
+	if t.waiting == nil {
+		t.waiting = map[trigger][]chan struct{}{}
+	}
+	t.waiting[event] = append(t.waiting[event], fired)
+	t.mu.Unlock()
+
+	select {
+	case <-fired:
+	case <-time.After(75 * time.Second):
+	}
+}
+
+// activeStep returns a matching step of a kind that is under way.
+func (w *world) activeStep(kind stepKind, matches func(step) bool) (step, bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, s := range w.begunSteps {
+		if s.Kind == kind && w.now() < s.end() && matches(*s) {
+			return *s, true
+		}
+	}
+	return step{}, false
+}
+
+// play waits for the time of a step, and does it.
+func (w *world) play(s step) {
+	defer w.unfinishedSteps.Add(-1)
+	w.sleepUntil(s.From)
+	if s.Trigger != "" {
+		w.triggers.await(s.Trigger)
+		time.Sleep(s.Delay + 2*time.Nanosecond) // the broker's state is read first
+	}
+
+	s.From = w.now()
+	w.mu.Lock()
+	w.begunSteps = append(w.begunSteps, &s)
+	w.mu.Unlock()
+
+	w.inject(s)
+	w.sleepUntil(s.end())
+	w.mu.Lock()
+	s.Length = w.now() - s.From // a shutdown or a reset takes its time
+	w.mu.Unlock()
+}
+
+// targets is what a step concerns.
+type targets struct {
+	pods, proxies        []*process
+	sites                []int
+	podHosts, proxyHosts []netip.Addr
+}
+
+func (w *world) targetsOf(s step) (t targets) {
+	for pod := range w.plan.Pods {
+		if !s.concerns(pod, s.Thread) && s.Kind != stepReset {
+			continue
+		}
+		t.pods = append(t.pods, w.pods[pod])
+		t.podHosts = append(t.podHosts, podHost(pod))
+		if site := w.siteOf(pod); !slices.Contains(t.sites, site) {
+			t.sites = append(t.sites, site)
+			t.proxies = append(t.proxies, w.proxies[site-1])
+			t.proxyHosts = append(t.proxyHosts, siteHost(site))
+		}
+	}
+	return t
+}
+
+// inject does a step. The producer and the members look up the steps that concern them.
+func (w *world) inject(s step) {
+	t := w.targetsOf(s)
+	waitForEnd := func() { w.sleepUntil(s.end()) }
+	toBrokers := func(r route) bool {
+		isToBroker := s.Broker == all || r.to == brokerAddress(operatorSite, s.Broker).Addr()
+		return isToBroker && slices.Contains(t.proxyHosts, r.from)
+	}
+
+	switch s.Kind {
+	case stepBurst:
+		for i := range int(s.Share * 60 * float64(w.plan.Rate)) {
+			w.produceOne(i % w.plan.Partitions)
+		}
+	case stepOutage:
+		defer w.network.block(toBrokers, s.IsSilent)()
+		waitForEnd()
+	case stepCut:
+		routes := toBrokers
+		if s.IsAtClients {
+			routes = func(r route) bool { return slices.Contains(t.podHosts, r.from) }
+		}
+		for w.now() < s.end() {
+			w.network.reset(routes, !s.IsSilent)
+			time.Sleep(time.Second + s.Length%(5*time.Second))
+		}
+	case stepLeader:
+		for partition := range int32(w.plan.Partitions) {
+			if w.plan.Brokers > 1 && (s.Broker == all || w.broker.LeaderFor(topic, partition) == int32(s.Broker)) {
+				w.broker.moveLeader(partition)
+			}
+		}
+	case stepLeave, stepCrash:
+		keepDown(t.pods, s.Kind == stepCrash, waitForEnd)
+	case stepRestart, stepKill:
+		keepDown(t.proxies, s.Kind == stepKill, waitForEnd)
+	case stepWipe:
+		keepDown(t.proxies, true, func() {
+			for _, site := range t.sites {
+				check(os.RemoveAll(filepath.Join(w.diskOf(site), "state")))
+			}
+			waitForEnd()
+		})
+	case stepReset:
+		keepDown(t.pods, false, func() {
+			waitForEnd()
+			w.resetGroup(s.Share)
+			w.triggers.fire(onReset)
+		})
+	}
+}
+
+// resetGroup makes the group read a share of its settled records again. It waits until the group is empty.
+func (w *world) resetGroup(share float64) {
+	for {
+		offsets := w.broker.startOffsets()
+		t := kmsg.AlterShareGroupOffsetsRequestTopic{Topic: topic}
+		for partition := range offsets {
+			offsets[partition] = int64(float64(offsets[partition]) * (1 - share))
+			t.Partitions = append(t.Partitions, kmsg.AlterShareGroupOffsetsRequestTopicPartition{
+				Partition:   int32(partition),
+				StartOffset: offsets[partition],
+			})
+		}
+
+		request := kmsg.AlterShareGroupOffsetsRequest{GroupID: group}
+		request.Topics = append(request.Topics, t)
+		err := kerr.ErrorForCode(must(request.RequestWith(context.Background(), w.client)).ErrorCode)
+		if !errors.Is(err, kerr.NonEmptyGroup) {
+			check(err)
+			w.broker.recordReset(offsets)
+			return
+		}
+		time.Sleep(5 * time.Second)
+	}
+}
