@@ -3,6 +3,7 @@ package kafkaclient
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"regexp"
@@ -111,10 +112,18 @@ func checkAWSSettings(region string, identity clientprops.IAM) (string, error) {
 
 	loaded, err := loadAWSConfig(context.Background(), region, identity.Profile)
 	const setRegion = "set AWS_REGION to the region of the brokers, such as eu-west-1"
+	missing, isMissing := errors.AsType[config.SharedConfigProfileNotExistError](err)
 	switch {
+	case isMissing && missing.Profile == identity.Profile:
+		return "", settings.InvalidValuef(
+			"correct or create it, or remove awsProfileName to use the credentials of this pod or machine",
+			"the AWS profile %q in awsProfileName does not exist", identity.Profile)
 	case err != nil:
 		return "", settings.InvalidValuef("check the variables that begin with AWS_, and ~/.aws/config",
 			"the settings for AWS cannot be read: %v", err)
+	case identity.OnlyProfile && !profileHasCredentials(loaded):
+		return "", settings.InvalidValuef("add credentials to the profile, or remove awsAddDefaultProviders",
+			"%v", errEmptyProfile)
 	case loaded.Region == "":
 		return "", settings.InvalidValuef(setRegion, "IAM needs a region, and the brokers' host names have none")
 	case !regionForm.MatchString(loaded.Region):
@@ -130,7 +139,7 @@ func fetchAWSCredentials(
 	region string,
 	identity clientprops.IAM,
 ) (none credential[aws.Credentials], err error) {
-	loaded, err := loadAWSConfig(ctx, region, identity.Profile)
+	loaded, err := loadCredentialSource(ctx, region, identity)
 	if err != nil {
 		return none, err
 	}
@@ -149,6 +158,34 @@ func fetchAWSCredentials(
 		expires = time.Now().Add(keyLifetime + renewEarly)
 	}
 	return credential[aws.Credentials]{value: keys, renewAt: expires.Add(-renewEarly), expiresAt: expires}, nil
+}
+
+var errEmptyProfile = errors.New(
+	"the AWS profile in awsProfileName has no credentials, and awsAddDefaultProviders forbids all others")
+
+// loadCredentialSource lets a profile without credentials fall to the default chain, as Java does. The library would
+// skip the variables and the pod's web identity, and take the machine's role.
+func loadCredentialSource(ctx context.Context, region string, identity clientprops.IAM) (aws.Config, error) {
+	loaded, err := loadAWSConfig(ctx, region, identity.Profile)
+	switch {
+	case err != nil || identity.Profile == "" || profileHasCredentials(loaded):
+		return loaded, err
+	case identity.OnlyProfile:
+		return aws.Config{}, errEmptyProfile
+	}
+	return loadAWSConfig(ctx, region, "")
+}
+
+// profileHasCredentials reports whether the loaded profile has keys, or names any way to get them.
+func profileHasCredentials(loaded aws.Config) bool {
+	for _, source := range loaded.ConfigSources {
+		if p, isProfile := source.(config.SharedConfig); isProfile {
+			provider := cmp.Or(p.RoleARN, p.WebIdentityTokenFile, p.CredentialProcess, p.LoginSession,
+				p.SSOSessionName, p.SSOStartURL, p.SSOAccountID, p.SSORoleName)
+			return p.Credentials.HasKeys() || provider != ""
+		}
+	}
+	return false
 }
 
 // newRoleProvider assumes a role. If that fails, Java would go on with the default credentials, which are somebody

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"net/url"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -81,6 +82,75 @@ func TestUnknownMechanism(t *testing.T) {
 		if _, m := settings.Read[SASL]([]byte(text)); len(m.All) != 1 ||
 			!strings.Contains(m.All[0].Hint, "no Kerberos") {
 			t.Errorf("%s: got %v, want one error with the hint \"no Kerberos\"", text, m.Err())
+		}
+	}
+}
+
+func TestTokenLifetimes(t *testing.T) {
+	var issued atomic.Int32
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
+		issued.Add(1)
+		w.Header().Set("Content-Type", q.URL.Query().Get("type"))
+		fmt.Fprintf(w, `{"access_token": "a.b<c", "expires_in": %s}`, q.URL.Query().Get("lifetime"))
+	}))
+	defer server.Close()
+
+	for lifetime, wantTokens := range map[string]int32{
+		`3598`: 1, `3598.5`: 1, `"3598.5"`: 1, `3.5985E3`: 1, `1e30`: 1, `0.5`: 2, `-1.5`: 2, `null`: 2, `""`: 2,
+	} {
+		for _, contentType := range []string{"application/json", "text/plain"} {
+			query := url.Values{"lifetime": {lifetime}, "type": {contentType}}
+			login := mechanismOf(t, Cluster{SASL: &SASL{
+				Mechanism:        oauthBearer,
+				TokenURL:         server.URL + "?" + query.Encode(),
+				ClientID:         "proxy",
+				ClientSecretFile: writeFile(t, "s3cret"),
+			}})
+
+			issued.Store(0)
+			for range 2 {
+				_, message, err := login.Authenticate(t.Context(), "broker")
+				if !strings.Contains(string(message), "Bearer a.b<c\x01") {
+					t.Errorf("%v: got %q, %v, want the token", query, message, err)
+				}
+			}
+			if got := issued.Load(); got != wantTokens {
+				t.Errorf("%v: got %d tokens for two authentications, want %d", query, got, wantTokens)
+			}
+		}
+	}
+}
+
+func TestTokenAddressWithoutAScheme(t *testing.T) {
+	for address, want := range map[string]string{
+		"localhost:14293":             "as in http://localhost:14293",
+		"127.0.0.1:14293/t?key=value": "as in http://127.0.0.1:14293",
+		"[::1]:14293":                 "as in http://[::1]:14293",
+		"idp.example.com/token":       "https://HOST/PATH",
+		"localhost.example.com:14293": "https://HOST/PATH",
+		"localhost:1@idp.example.com": "https://HOST/PATH",
+	} {
+		s := SASL{Mechanism: oauthBearer, TokenURL: address, ClientID: "proxy", ClientSecretFile: writeFile(t, "s3cret")}
+		_, err := s.newMechanism()
+		if err == nil {
+			t.Fatalf("%s: got no error, want a refusal", address)
+		}
+		if _, hint := settings.Explain(err); !strings.HasSuffix(hint, want) {
+			t.Errorf("%s: got the advice %q, want %q", address, hint, want)
+		}
+	}
+}
+
+func TestTokenPathIsPrintedOnlyIfItExists(t *testing.T) {
+	directory := t.TempDir()
+	for path, wantsPath := range map[string]bool{
+		"eyJhbGciOi.eyJzdWIi.c2ln":        false,
+		strings.Repeat("eyJhbGciOi", 500): false,
+		directory:                         true,
+	} {
+		_, err := (&SASL{Mechanism: oauthBearer, TokenFile: path}).newMechanism()
+		if err == nil || strings.Contains(err.Error(), path) != wantsPath {
+			t.Errorf("%.30s: got %v, want an error; with the path: %t", path, err, wantsPath)
 		}
 	}
 }

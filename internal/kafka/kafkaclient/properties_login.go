@@ -103,6 +103,8 @@ func newPropertiesTokenSource(loaded *clientprops.File) (*tokenSource, error) {
 	}
 	if oauth.EncodesCredentials {
 		endpoint.authStyle = encodedHeader
+	} else if oauth.MayEncodeCredentials {
+		endpoint.authStyle = eitherHeader
 	}
 	return endpoint.newTokenSource()
 }

@@ -6,8 +6,10 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"net/url"
 	"os"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/sasl"
@@ -165,6 +167,106 @@ func TestIdentityOfIAMProperties(t *testing.T) {
 	missing, _ := clusterOfProperties(t, "k:1", iamProperties+"awsProfileName=missing;")
 	if _, err := missing.Options(""); !strings.Contains(fmt.Sprint(err), "missing") {
 		t.Errorf("with a missing profile: got %v, want an error that names it", err)
+	}
+}
+
+func TestProfileWithoutCredentials(t *testing.T) {
+	if ranIsolated(t) {
+		return
+	}
+
+	machine := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		fmt.Fprint(w, `{"AccessKeyId":"MACHINE","SecretAccessKey":"s","Token":"t","Expiration":"2100-01-01T00:00:00Z"}`)
+	}))
+	defer machine.Close()
+
+	process := writeFile(t, `{"Version":1,"AccessKeyId":"PROCESS","SecretAccessKey":"s"}`)
+	iamLogin(t, map[string]string{
+		"AWS_CONTAINER_CREDENTIALS_FULL_URI": machine.URL,
+		"AWS_SECRET_ACCESS_KEY":              "s",
+		"AWS_SHARED_CREDENTIALS_FILE":        writeFile(t, "[team]\naws_secret_access_key=s\naws_access_key_id=TEAM"),
+		"AWS_CONFIG_FILE": writeFile(t, "[default]\nregion=eu-west-1\n[profile empty]\nregion=eu-west-2\n"+
+			"[profile team]\nregion=eu-west-3\n[profile tool]\nregion=eu-west-1\ncredential_process=cat "+process),
+	})
+
+	const alone = " awsAddDefaultProviders=false"
+	for _, c := range []struct{ profile, keyInVariable, otherProfile, wantKey, wantRegion string }{
+		{profile: "default", keyInVariable: "VARIABLE", wantKey: "VARIABLE", wantRegion: "eu-west-1"},
+		{profile: "empty", keyInVariable: "VARIABLE", wantKey: "VARIABLE", wantRegion: "eu-west-2"},
+		{profile: "empty", otherProfile: "team", wantKey: "TEAM", wantRegion: "eu-west-2"},
+		{profile: "default", wantKey: "MACHINE", wantRegion: "eu-west-1"},
+		{profile: "team", keyInVariable: "VARIABLE", wantKey: "TEAM", wantRegion: "eu-west-3"},
+		{profile: "team" + alone, keyInVariable: "VARIABLE", wantKey: "TEAM", wantRegion: "eu-west-3"},
+		{profile: "tool", keyInVariable: "VARIABLE", wantKey: "PROCESS", wantRegion: "eu-west-1"},
+	} {
+		t.Setenv("AWS_ACCESS_KEY_ID", c.keyInVariable)
+		t.Setenv("AWS_PROFILE", c.otherProfile)
+		cluster, _ := clusterOfProperties(t, "k:1", iamProperties+"awsProfileName="+c.profile+";")
+		got := signedURL(t, mechanismOf(t, cluster))
+		if !strings.Contains(got, "Credential="+c.wantKey+"%2F") || !strings.Contains(got, "kafka."+c.wantRegion) {
+			t.Errorf("%+v: got %s", c, got)
+		}
+	}
+
+	for profile, want := range map[string]string{
+		"default" + alone: "awsAddDefaultProviders forbids",
+		"taem":            `"taem" in awsProfileName does not exist`,
+	} {
+		cluster, _ := clusterOfProperties(t, "k:1", iamProperties+"awsProfileName="+profile+";")
+		if _, err := cluster.Options(""); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("profile %s: got %v, want %q", profile, err, want)
+		}
+	}
+}
+
+func TestStrimziCredentialsWithEitherKindOfEndpoint(t *testing.T) {
+	var requests atomic.Int32
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
+		requests.Add(1)
+		_, secret, _ := q.BasicAuth()
+		if q.URL.Path == "/decodes" {
+			secret, _ = url.QueryUnescape(secret)
+		}
+
+		w.Header().Set("Content-Type", "application/json")
+		switch {
+		case q.URL.Path == "/busy":
+			w.WriteHeader(http.StatusTooManyRequests)
+		case secret != "a+b/c=":
+			w.WriteHeader(http.StatusUnauthorized)
+		default:
+			fmt.Fprint(w, `{"access_token":"t"}`) // without a lifetime, each authentication asks again
+		}
+	}))
+	defer server.Close()
+
+	for _, c := range []struct {
+		path, secret string
+		wantRequests int32 // for three authentications
+		wantsToken   bool
+	}{
+		{path: "/decodes", secret: "a+b/c=", wantRequests: 4, wantsToken: true},
+		{path: "/verbatim", secret: "a+b/c=", wantRequests: 3, wantsToken: true},
+		{path: "/decodes", secret: "wrong+", wantRequests: 6},
+		{path: "/decodes", secret: "wrong", wantRequests: 3},
+		{path: "/busy", secret: "a+b/c=", wantRequests: 3},
+	} {
+		cluster, _ := clusterOfProperties(t, "k:1", fmt.Sprintf(`security.protocol=SASL_SSL
+			sasl.mechanism=OAUTHBEARER
+			sasl.login.callback.handler.class=io.strimzi.kafka.oauth.client.JaasClientOauthLoginCallbackHandler
+			sasl.jaas.config=org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required \
+			  oauth.client.id="shop" oauth.client.secret=%q oauth.token.endpoint.uri=%q;`, c.secret, server.URL+c.path))
+		login := mechanismOf(t, cluster)
+
+		requests.Store(0)
+		for range 3 {
+			if _, _, err := login.Authenticate(t.Context(), "broker"); (err == nil) != c.wantsToken {
+				t.Errorf("%+v: got the error %v", c, err)
+			}
+		}
+		if got := requests.Load(); got != c.wantRequests {
+			t.Errorf("%+v: got %d requests", c, got)
+		}
 	}
 }
 

@@ -5,8 +5,11 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"net"
 	"net/http"
 	"net/url"
+	"strings"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/oauth2"
@@ -26,6 +29,7 @@ const (
 	encodedHeaderOrForm authStyle = iota // the form is tried if the endpoint refuses the header
 	encodedHeader                        // URL-encoded, as RFC 6749 demands
 	verbatimHeader                       // as Kafka's clients send it; some endpoints do not decode the header
+	eitherHeader                         // the other header is tried if the endpoint refuses one
 )
 
 // tokenEndpoint asks for tokens with client credentials.
@@ -38,14 +42,16 @@ type tokenEndpoint struct {
 	caSetting   string // for errors
 	authStyle   authStyle
 	credentials func(context.Context) (id, secret string, err error)
+
+	decodesHeader atomic.Bool // for eitherHeader: the endpoint's last token was for the encoded header
 }
 
-func (e tokenEndpoint) newTokenSource() (*tokenSource, error) {
+func (e *tokenEndpoint) newTokenSource() (*tokenSource, error) {
 	address, err := url.Parse(e.url)
 	isHTTP := err == nil && (address.Scheme == "https" || address.Scheme == "http")
 	if !isHTTP || address.Host == "" {
 		return nil, settings.PrefixErrorKey("token_url",
-			settings.InvalidValuef("write https://HOST/PATH", "is not an HTTP address"))
+			settings.InvalidValuef(addressHint(e.url), "is not an HTTP address"))
 	}
 
 	trust, err := certs.NewClientWith(certs.ClientOptions{CA: e.ca}, certs.Extras{CA: e.caSecrets}, nil)
@@ -71,27 +77,34 @@ func (e tokenEndpoint) newTokenSource() (*tokenSource, error) {
 	return &tokenSource{token: token, confirm: cache.markAccepted}, nil
 }
 
-func (e tokenEndpoint) fetchToken(ctx context.Context, transport http.RoundTripper) (none credential[string], err error) {
+// addressHint says how to write an address that has no valid scheme. A token server on loopback rarely has TLS.
+func addressHint(text string) string {
+	if address, err := url.Parse("http://" + text); err == nil {
+		host := address.Hostname()
+		if strings.EqualFold(host, "localhost") || net.ParseIP(host).IsLoopback() {
+			return "begin it with the scheme, as in http://" + address.Host
+		}
+	}
+	return "write https://HOST/PATH"
+}
+
+func (e *tokenEndpoint) fetchToken(ctx context.Context, transport http.RoundTripper) (none credential[string], err error) {
 	id, secret, err := e.credentials(ctx)
 	if err != nil {
 		return none, err
 	}
 
-	request := clientcredentials.Config{ClientID: id, ClientSecret: secret, TokenURL: e.url, EndpointParams: e.form}
-	if e.authStyle != encodedHeaderOrForm {
-		request.AuthStyle = oauth2.AuthStyleInHeader
-	}
-	if e.authStyle == verbatimHeader {
-		transport = basicAuthTransport{RoundTripper: transport, username: id, password: secret}
-	}
-
-	client := &http.Client{
-		Transport: transport,
-		// the secret goes to token_url only
-		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+	var token *oauth2.Token
+	for _, style := range e.stylesToTry(id, secret) {
+		token, err = e.requestToken(ctx, transport, style, id, secret)
+		if err == nil {
+			e.decodesHeader.Store(style == encodedHeader)
+		}
+		if !mayRefuseCredentials(err) {
+			break
+		}
 	}
 
-	token, err := request.Token(context.WithValue(ctx, oauth2.HTTPClient, client))
 	// The error's text has the whole body, which may repeat the secret
 	if refused, ok := errors.AsType[*oauth2.RetrieveError](err); ok {
 		return none, fmt.Errorf("status %d, error %.60q", refused.Response.StatusCode, refused.ErrorCode)
@@ -112,6 +125,51 @@ func (e tokenEndpoint) fetchToken(ctx context.Context, transport http.RoundTripp
 		renewAt:   token.Expiry.Add(-renewTokenEarly),
 		expiresAt: token.Expiry,
 	}, nil
+}
+
+// stylesToTry begins with the header that worked last, because an endpoint may count refusals towards a lockout.
+func (e *tokenEndpoint) stylesToTry(id, secret string) []authStyle {
+	switch {
+	case e.authStyle != eitherHeader:
+		return []authStyle{e.authStyle}
+	case url.QueryEscape(id+secret) == id+secret: // both headers are the same
+		return []authStyle{verbatimHeader}
+	case e.decodesHeader.Load():
+		return []authStyle{encodedHeader, verbatimHeader}
+	}
+	return []authStyle{verbatimHeader, encodedHeader}
+}
+
+// mayRefuseCredentials reports whether another header could help. A decoder that meets a bare % may cause status 500.
+func mayRefuseCredentials(err error) bool {
+	refused, isRefused := errors.AsType[*oauth2.RetrieveError](err)
+	if !isRefused {
+		return false
+	}
+	status := refused.Response.StatusCode
+	return status != http.StatusTooManyRequests && status <= http.StatusInternalServerError
+}
+
+func (e *tokenEndpoint) requestToken(
+	ctx context.Context,
+	transport http.RoundTripper,
+	style authStyle,
+	id, secret string,
+) (*oauth2.Token, error) {
+	request := clientcredentials.Config{ClientID: id, ClientSecret: secret, TokenURL: e.url, EndpointParams: e.form}
+	if style != encodedHeaderOrForm {
+		request.AuthStyle = oauth2.AuthStyleInHeader
+	}
+	if style == verbatimHeader {
+		transport = basicAuthTransport{RoundTripper: transport, username: id, password: secret}
+	}
+
+	client := &http.Client{
+		Transport: lenientTransport{RoundTripper: transport},
+		// the secret goes to token_url only
+		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+	}
+	return request.Token(context.WithValue(ctx, oauth2.HTTPClient, client))
 }
 
 // basicAuthTransport replaces the Authorization header, whose credentials package oauth2 always URL-encodes.

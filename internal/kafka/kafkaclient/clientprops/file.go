@@ -40,6 +40,7 @@ func Parse(path string, data []byte, overrides Overrides) (file *File, mistakes,
 	}
 
 	file.Bootstrap, file.BootstrapLine = r.readBootstrapServers()
+	r.bootstrap = file.Bootstrap
 	usesTLS, usesSASL := r.readSecurityProtocol()
 	if usesTLS {
 		file.TLS = r.readTLS()
@@ -64,6 +65,7 @@ type reader struct {
 	path               string
 	overrides          Overrides
 	properties         map[string]property
+	bootstrap          []string
 	mistakes, warnings []*settings.Mistake
 }
 
@@ -141,6 +143,16 @@ func (r *reader) readBootstrapServers() (addresses []string, line int) {
 	brokers, err := settings.ParseBrokers(list...)
 	if err != nil {
 		r.addError(key, "is not a list of brokers", "write HOST:PORT,HOST:PORT")
+	}
+
+	// Text from the next line can pass for host names. The brokers before it still serve.
+	if printable, isJoined := cutJoinedText(r.propertyValue(key), joinedSettingOrComment); isJoined && err == nil {
+		brokers = brokers[:len(settings.SplitBrokers(strings.TrimRight(printable, "=")))-1]
+		if len(brokers) == 0 {
+			r.addError(key, joinedProblem(printable), joinedHint)
+		} else {
+			r.addWarning(key, joinedProblem(printable), joinedHint)
+		}
 	}
 
 	for _, broker := range brokers {

@@ -2,6 +2,8 @@ package clientprops
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -80,6 +82,37 @@ func TestMistakes(t *testing.T) {
 		_, mistakes, _ = Parse("f", []byte(good+line), c.solvedBy)
 		if c.solvedBy != (Overrides{}) && len(mistakes) > 0 {
 			t.Errorf("%q with the advised YAML: %v, want no mistake", line, mistakes[0])
+		}
+	}
+}
+
+func TestValuesThatResembleJoinedLinesStillWork(t *testing.T) {
+	store := filepath.Join(t.TempDir(), "ssl.truststore.password=#1")
+	if err := os.WriteFile(store, nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+
+	const login = head + "sasl.username=u\nsasl.password=p\n"
+	for _, text := range []string{
+		login + "ssl.truststore.location=" + store,
+		login + "ssl.truststore.location=/missing/env=prod/my key.pem",
+		login + "sasl.password=ssl.key.password=a#b",
+		login + "sasl.username=CN=a.b.c,OU=x#1",
+		login + "bootstrap.servers=kafka.info:9092 kafka-ssl.secret:9092",
+		head + jaas + `password="p"tokenauth="false";`,
+		librdkafkaFile + "sasl.oauthbearer.token.endpoint.url=" + endpoint + "?secret=a&x.y.z=1",
+	} {
+		if _, mistakes, warnings := Parse("f", []byte(text), Overrides{}); len(mistakes)+len(warnings) > 0 {
+			t.Errorf("%q: got %v and %v, want neither a mistake nor a warning", text, mistakes, warnings)
+		}
+	}
+}
+
+func TestBrokersBeforeAJoinedLineServe(t *testing.T) {
+	for _, rest := range []string{",\\\nssl.key.password=SECRET", ",\\\nssl.key.password = SECRET", " # SECRET"} {
+		file, mistakes, warnings := Parse("f", []byte("bootstrap.servers=a:1,b"+rest), Overrides{})
+		if len(mistakes) > 0 || len(warnings) != 1 || !slices.Equal(file.Bootstrap, []string{"a:1", "b:9092"}) {
+			t.Errorf("%q: got %v, %v and %v, want two brokers and a warning", rest, file.Bootstrap, mistakes, warnings)
 		}
 	}
 }

@@ -9,7 +9,8 @@ import (
 // IAM says which AWS credentials authenticate to Amazon MSK. The zero value means the default credentials of the pod or
 // machine.
 type IAM struct {
-	Profile string
+	Profile     string
+	OnlyProfile bool // the default credentials must not serve if the profile has none
 
 	// The default credentials assume this role, if there is one.
 	RoleARN, SessionName, ExternalID, STSRegion string
@@ -69,6 +70,13 @@ func (r *reader) readIAM() *IAM {
 		iam.STSRegion = options["awsStsRegion"]
 	}
 
+	for _, value := range []string{iam.Profile, iam.RoleARN, iam.SessionName, iam.STSRegion} { // AWS's errors repeat them
+		r.refuseJoinedSetting(keyJAAS, value)
+	}
+
+	forbidsDefaults := cmp.Or(options["awsAddDefaultProviders"], "true") != "true"
+	iam.OnlyProfile = forbidsDefaults && iam.Profile != ""
+
 	_, hasProfile := options["awsProfileName"]
 	_, hasRole := options["awsRoleArn"]
 	switch {
@@ -77,7 +85,7 @@ func (r *reader) readIAM() *IAM {
 			"keep one of them")
 	case (hasProfile || hasRole) && iam.Profile+iam.RoleARN == "":
 		r.addError(keyJAAS, "awsProfileName or awsRoleArn is empty", "give it a value, or remove it")
-	case !hasProfile && !hasRole && cmp.Or(options["awsAddDefaultProviders"], "true") != "true":
+	case !hasProfile && !hasRole && forbidsDefaults:
 		r.addError(keyJAAS, "awsAddDefaultProviders forbids the default credentials, and no others are named",
 			"add awsProfileName or awsRoleArn, or remove awsAddDefaultProviders")
 	}

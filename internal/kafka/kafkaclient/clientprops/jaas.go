@@ -44,6 +44,23 @@ func parseJAAS(text string) (module string, options map[string]string, err error
 	return unquoteJAASToken(tokens[0]), options, nil
 }
 
+// hasWrongQuotes reports whether a quote of sasl.jaas.config has no partner, or touches text outside its value. Such a
+// text may still parse, with parts of a secret as the names of options.
+func hasWrongQuotes(text string) bool {
+	previousValueEnd := -1
+	for _, bounds := range jaasToken.FindAllStringIndex(text, -1) {
+		token := text[bounds[0]:bounds[1]]
+		if token == "=" || token == ";" || token[0] == '/' {
+			continue
+		}
+		if token == `"` || token == "'" || bounds[0] == previousValueEnd {
+			return true
+		}
+		previousValueEnd = bounds[1]
+	}
+	return false
+}
+
 func unquoteJAASToken(token string) string {
 	if len(token) < 2 || (token[0] != '"' && token[0] != '\'') {
 		return token

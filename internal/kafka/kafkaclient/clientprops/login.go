@@ -14,6 +14,8 @@ import (
 // loginOptions are the options in sasl.jaas.config.
 type loginOptions map[string]string
 
+const jaasHint = `write MODULE required name="value" name="value"; with each value in quotes`
+
 // readLoginOptions reads sasl.jaas.config, which must have one of some modules. form is the valid text, for a hint.
 func (r *reader) readLoginOptions(form string, modules ...string) loginOptions {
 	if r.firstKeyWithValue(keyJAAS) == "" { // Java would take them from a JAAS file, which may name anybody
@@ -25,7 +27,7 @@ func (r *reader) readLoginOptions(form string, modules ...string) loginOptions {
 	isModule := func(name string) bool { return strings.HasSuffix(module, "."+name) }
 	switch {
 	case err != nil:
-		r.addError(keyJAAS, err.Error(), `write MODULE required name="value" name="value"; with each value in quotes`)
+		r.addError(keyJAAS, err.Error(), jaasHint)
 	case !slices.ContainsFunc(modules, isModule):
 		r.addError(keyJAAS, "the login module is not "+strings.Join(modules, " or "), "write "+form)
 	}
@@ -43,16 +45,32 @@ func (o loginOptions) withPrefix(prefix string) map[string]string {
 	return found
 }
 
-// optionName matches the names of options and classes. Other text may be a part of a secret whose quotes are wrong.
-var optionName = regexp.MustCompile(`^[A-Za-z][\w.$]{0,200}$`)
+var (
+	// javaName matches the names of options and classes. Other text may be a part of a secret.
+	javaName = regexp.MustCompile(`^[A-Za-z][\w.$]{0,200}$`)
+
+	// identityOption matches the options with which a client gets another identity. Only these names are certainly no
+	// part of a secret whose quotes are wrong.
+	identityOption = regexp.MustCompile(`^(oauth\.((access|refresh)\.token(\.location)?|` +
+		`client\.assertion(\.location|\.type)?|password\.grant\.(username|password))|` +
+		`ssl\.(keystore\.(location|password|type|key|certificate\.chain)|key\.password)|` +
+		`awsRole(AccessKeyId|SecretAccessKey|SessionToken))$`)
+
+	// leftoverOption matches the options of other mechanisms, which all clients for OAuth and IAM ignore.
+	leftoverOption = regexp.MustCompile(`^(username|password|serviceName)$`)
+)
 
 // refuseUnknownOptions reports the options that the pattern does not match.
 func (r *reader) refuseUnknownOptions(options loginOptions, known *regexp.Regexp, hint string) {
+	mayBeSecret := hasWrongQuotes(r.propertyValue(keyJAAS))
 	var names []string
+	var hasHiddenName bool
 	for _, name := range slices.Sorted(maps.Keys(options)) {
 		switch {
-		case known.MatchString(name):
-		case optionName.MatchString(name):
+		case known.MatchString(name), leftoverOption.MatchString(name):
+		case mayBeSecret && !identityOption.MatchString(name):
+			hasHiddenName = true
+		case javaName.MatchString(name):
 			names = append(names, name)
 		default:
 			names = append(names, "an option with an invalid name")
@@ -62,6 +80,8 @@ func (r *reader) refuseUnknownOptions(options loginOptions, known *regexp.Regexp
 	if names != nil {
 		r.addError(keyJAAS, fmt.Sprintf("ackproxy does not support %s, and might authenticate as somebody else without it",
 			strings.Join(names, ", ")), hint)
+	} else if hasHiddenName {
+		r.addError(keyJAAS, "has a lost or doubled quote, or no space between two options", jaasHint)
 	}
 }
 
@@ -96,7 +116,7 @@ func (r *reader) refuseOtherClasses(key, hint string, classes ...string) {
 
 func (r *reader) refuseClass(key, hint string) {
 	problem := "ackproxy cannot run this Java class"
-	if class := r.propertyValue(key); optionName.MatchString(class) {
+	if class := r.propertyValue(key); javaName.MatchString(class) {
 		problem = "ackproxy cannot run the Java class " + class
 	}
 	r.addError(key, problem, hint)

@@ -98,6 +98,7 @@ func TestOAuthForms(t *testing.T) {
 			c.change(&want)
 
 			got := *parseLogin(t, c.text).OAuth
+			want.MayEncodeCredentials = name == "Strimzi"
 			got.Source, got.CA.Place, got.CASetting, got.strimziOptions = Place{}, Place{}, "", nil
 			if fmt.Sprintf("%+v", got) != fmt.Sprintf("%+v", want) {
 				t.Errorf("got  %+v\nwant %+v", got, want)
@@ -111,9 +112,10 @@ func TestIAMForms(t *testing.T) {
 	for text, want := range map[string]IAM{
 		iamOptions + ";": {},
 		overOAuth:        {},
-		iamOptions + `awsProfileName="team" awsDebugCreds=true;`:          {Profile: "team"},
-		strings.Replace(overOAuth, ";", ` awsProfileName="team";`, 1):     {Profile: "team"},
-		iamOptions + `awsRoleArn="arn:r" awsAddDefaultProviders="false";`: {RoleARN: "arn:r", SessionName: iamSessionName},
+		iamOptions + `awsProfileName="team" awsDebugCreds=true;`:           {Profile: "team"},
+		strings.Replace(overOAuth, ";", ` awsProfileName="team";`, 1):      {Profile: "team"},
+		iamOptions + `awsProfileName="team" awsAddDefaultProviders=false;`: {Profile: "team", OnlyProfile: true},
+		iamOptions + `awsRoleArn="arn:r" awsAddDefaultProviders="false";`:  {RoleARN: "arn:r", SessionName: iamSessionName},
 		iamOptions + `awsRoleArn="arn:r" awsRoleSessionName=s awsRoleExternalId=x awsStsRegion="eu-west-2";`: {
 			RoleARN: "arn:r", SessionName: "s", ExternalID: "x", STSRegion: "eu-west-2",
 		},
@@ -133,7 +135,10 @@ func TestOtherIdentitiesAreRefusedByName(t *testing.T) {
 		java + "sasl.oauthbearer.assertion.file=/jwt":                         "assertion.file",
 		java + "sasl.oauthbearer.assertion.claim.iss=me":                      "assertion.claim.iss",
 		java + "sasl.oauthbearer.jwt.retriever.class=a.JwtBearerJwtRetriever": "a.JwtBearerJwtRetriever",
-		java + "sasl.oauthbearer.extensions=a=SECRET":                         "extensions",
+		java + "sasl.oauthbearer.unheard.of=SECRET":                           "unheard.of",
+		java + "sasl.oauthbearer.assertion.private.key.pem=SECRET":            "assertion.private.key.pem",
+		javaFile + javaOptions + `oauth.refresh.token="SECRET";`:              "oauth.refresh.token",
+		strimziOptions + `oauth.refresh.token=""SECRET="";`:                   "oauth.refresh.token",
 		java + "sasl.login.callback.handler.class=com.example.Azure":          "com.example.Azure",
 		java + "sasl.client.callback.handler.class=com.example.Client":        "com.example.Client",
 		java + "sasl.login.class=com.example.Login":                           "com.example.Login",
@@ -176,6 +181,40 @@ func TestOtherIdentitiesAreRefusedByName(t *testing.T) {
 		file, mistakes, _ := Parse("f", []byte(text), Overrides{SASL: true})
 		if len(mistakes) > 0 || file.SASL != nil {
 			t.Errorf("%q with kafka_client.sasl: got %v and %+v, want the file's SASL keys unread", text, mistakes, file.SASL)
+		}
+	}
+}
+
+func TestSettingsThatTheClientIgnoresAreIgnored(t *testing.T) {
+	const java = javaFile + javaOptions
+	for _, text := range []string{
+		java + ";\nsasl.oauthbearer.client.id=other\nsasl.oauthbearer.client.secret=other",
+		java + ";\nsasl.oauthbearer.method=oidc\nsasl.oauthbearer.extensions=a=b",
+		java + `oauth.client.id="other" oauth.access.token.location="/t" oauth.jwks.endpoint.uri="u" username="u";`,
+		strimziOptions + `oauth.jwks.endpoint.uri="u" oauth.valid.issuer.uri="u" oauth.check.audience=true;`,
+		strimziOptions + `oauth.introspection.endpoint.uri="u" oauth.custom.claim.check="@.a.b.c == 1";`,
+		strimziOptions + `clientId="other" clientSecret="other" scope="other" extension_a="b";`,
+	} {
+		got := parseLogin(t, text).OAuth
+		hasExtras := len(got.Form) > 0 || len(got.Extensions) > 0 || got.TokenFile != ""
+		if got.ClientID != "shop" || got.ClientSecret != "SECRET" || got.TokenURL != endpoint || hasExtras {
+			t.Errorf("%q: got %+v, want only the client shop at %s", text, got, endpoint)
+		}
+	}
+}
+
+func TestAdviceForUnknownSettingsIncludesRemovingThem(t *testing.T) {
+	for _, text := range []string{
+		javaFile + javaOptions + ";\nsasl.oauthbearer.colour=red",
+		javaFile + javaOptions + `colour="red";`,
+		strimziOptions + `oauth.colour="red";`,
+		librdkafkaFile + "sasl.oauthbearer.colour=red",
+		iamOptions + `colour="red";`,
+	} {
+		_, mistakes, _ := Parse("f", []byte(text), Overrides{})
+		if len(mistakes) != 1 || !strings.Contains(mistakes[0].Key+mistakes[0].Problem, "colour") ||
+			!strings.Contains(mistakes[0].Hint, "remove it") {
+			t.Errorf("%q: got %v, want one mistake that names the setting, and advises to remove it", text, mistakes)
 		}
 	}
 }

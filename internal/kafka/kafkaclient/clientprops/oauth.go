@@ -14,6 +14,7 @@ type OAuth struct {
 	TokenURL               string
 	ClientID, ClientSecret string
 	EncodesCredentials     bool       // they are URL-encoded in the Authorization header, as RFC 6749 demands
+	MayEncodeCredentials   bool       // some releases of the client encode them, and others do not
 	Form                   url.Values // the token request's scope and audience
 	CA                     Store      // verifies TokenURL
 	CASetting              string     // where the file's client takes that CA from
@@ -41,16 +42,24 @@ const (
 	securedLoginHandler = oauthPackage + "secured.OAuthBearerLoginCallbackHandler"
 )
 
-// The settings of each client that ackproxy honours, or that cannot change the token. Many only check it.
+// javaOptionPattern has the options of Apache Kafka's login handler.
+const javaOptionPattern = `clientId|clientSecret|scope|extension_.*|unsecured.*|` +
+	`ssl\.(truststore\..*|protocol|enabled\.protocols|endpoint\.identification\.algorithm)`
+
+// The settings of each client that ackproxy honours, or that cannot change the token. Many only check it, or belong to
+// another client, so that the file's own client ignores them.
 var (
 	knownJavaKey = regexp.MustCompile(`^(token\.endpoint\.url|client\.credentials\.client\.(id|secret)|scope|` +
 		`header\.urlencode|jwt\.(retriever|validator)\.class|(scope|sub)\.claim\.name|clock\.skew\.seconds|` +
-		`(expected|allow\.unverified)\.(audience|issuer)|jwks\..*)$`)
-	knownJavaOption = regexp.MustCompile(`^(clientId|clientSecret|scope|extension_.*|unsecured.*|` +
-		`ssl\.(truststore\..*|protocol|enabled\.protocols|endpoint\.identification\.algorithm))$`)
+		`(expected|allow\.unverified)\.(audience|issuer)|jwks\..*)$|` + knownLibrdkafkaKey.String())
+	knownOAuthOption = regexp.MustCompile(
+		`^(` + javaOptionPattern + `|oauth\.(` + strimziClientPattern + `|` + strimziBrokerPattern + `))$`)
 	knownLibrdkafkaKey = regexp.MustCompile(`^(method|token\.endpoint\.url|(client\.credentials\.)?client\.(id|secret)|` +
 		`scope|extensions|config|sub\.claim\.name|grant\.type|metadata\.authentication\.type)$`)
 )
+
+// removeOr begins the advice for an unknown setting, which may be a leftover in a file that has all it needs.
+const removeOr = "remove it if the file's own client works without it; otherwise "
 
 func (r *reader) readOAuth() *OAuth {
 	switch handler := r.propertyValue(keyLoginHandler); {
@@ -87,8 +96,8 @@ func (r *reader) readJavaOAuth() *OAuth {
 	options := r.readOAuthOptions()
 	r.refuseOtherClasses(keyRetriever, hint, oauthPackage+"DefaultJwtRetriever", oauthPackage+"FileJwtRetriever",
 		oauthPackage+"ClientCredentialsJwtRetriever")
-	r.refuseUnknownOAuthKeys(knownJavaKey, hint)
-	r.refuseUnknownOptions(options, knownJavaOption, hint)
+	r.refuseUnknownOAuthKeys(knownJavaKey, removeOr+hint)
+	r.refuseUnknownOptions(options, knownOAuthOption, removeOr+hint)
 
 	o := &OAuth{Extensions: options.withPrefix("extension_"), Source: r.placeOf(keyTokenURL)}
 	address := r.propertyValue(keyTokenURL)
@@ -120,7 +129,7 @@ func (r *reader) readJavaOAuth() *OAuth {
 
 func (r *reader) readLibrdkafkaOAuth() *OAuth {
 	hint := r.orYAML("use a client id and a secret instead", oauthYAML)
-	r.refuseUnknownOAuthKeys(knownLibrdkafkaKey, hint)
+	r.refuseUnknownOAuthKeys(knownLibrdkafkaKey, removeOr+hint)
 	r.refuseOtherValues(oauthPrefix+"grant.type", hint, "client_credentials")
 	r.refuseOtherValues(oauthPrefix+"metadata.authentication.type", hint, "none")
 
@@ -181,6 +190,9 @@ func (r *reader) parseScope(key, scope string) url.Values {
 }
 
 func (r *reader) requireClientCredentials(o *OAuth, key, hint string) {
+	address, _, _ := strings.Cut(o.TokenURL, "?") // a query may look like a setting, and no message repeats it
+	r.refuseJoinedSetting(o.Source.Property, address)
+
 	var missing []string
 	for _, part := range [][2]string{
 		{"token endpoint", o.TokenURL}, {"client id", o.ClientID}, {"client secret", o.ClientSecret},
@@ -203,7 +215,7 @@ func (r *reader) readTokenTrustStore(options loginOptions, prefix string) Store 
 	if store.Secrets.Inline != "" {
 		store.Path = r.path
 	} else if path := options[prefix+"truststore.location"]; path != "" {
-		store.Path = r.resolveRelativePath(path)
+		store.Path = r.resolveStorePath(keyJAAS, path)
 	}
 	return store
 }

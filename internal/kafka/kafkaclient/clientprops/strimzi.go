@@ -2,20 +2,25 @@ package clientprops
 
 import (
 	"net/url"
-	"regexp"
 	"strings"
 )
 
 const strimziLoginHandler = "io.strimzi.kafka.oauth.client.JaasClientOauthLoginCallbackHandler"
 
-// knownStrimziOption matches the options of Strimzi's login handler that ackproxy honours, or that cannot change the
-// token.
-var knownStrimziOption = regexp.MustCompile(`^(unsecured.*|oauth\.(token\.endpoint\.uri|client\.(id|secret)|scope|` +
-	`audience|access\.token\.(location|is\.jwt)|tokens\.not\.jwt|sasl\.extension\..*|` +
-	`ssl\.(truststore\..*|endpoint\.identification\.algorithm|secure\.random\.implementation)|` +
-	`(fallback\.)?username\.(claim|prefix)|max\.token\.expiry\.seconds|(connect|read)\.timeout\.seconds|` +
-	`http\.retr(ies|y\.pause\.millis)|config\.id|enable\.metrics|include\.accept\.header|` +
-	`client\.credentials\.grant\.type))$`)
+// The options of Strimzi, without the prefix "oauth.".
+const (
+	// strimziClientPattern has those that ackproxy honours, or that cannot change the token.
+	strimziClientPattern = `token\.endpoint\.uri|client\.(id|secret)|scope|audience|` +
+		`access\.token\.(location|is\.jwt)|tokens\.not\.jwt|sasl\.extension\..*|` +
+		`ssl\.(truststore\..*|endpoint\.identification\.algorithm|secure\.random\.implementation)|` +
+		`(fallback\.)?username\.(claim|prefix)|force\.jsonpath\.username\.extraction|` +
+		`max\.token\.expiry\.seconds|(connect|read)\.timeout\.seconds|http\.retr(ies|y\.pause\.millis)|` +
+		`config\.id|enable\.metrics|include\.accept\.header|client\.credentials\.grant\.type`
+
+	// strimziBrokerPattern has those that only a broker reads.
+	strimziBrokerPattern = `(jwks|introspection|userinfo|check|valid|validation|crypto\.provider)\..*|` +
+		`custom\.claim\.check|groups\.claim(\.delimiter)?|fail\.fast|server\.bearer\.token(\.location)?`
+)
 
 // strimziIdentityOptions decide which token Strimzi's client gets.
 var strimziIdentityOptions = []string{
@@ -28,7 +33,7 @@ func (r *reader) readStrimziOAuth() *OAuth {
 	hint := r.orYAML("use oauth.client.id and oauth.client.secret instead, or oauth.access.token.location for a token in a file",
 		oauthYAML)
 	options := r.readOAuthOptions()
-	r.refuseUnknownOptions(options, knownStrimziOption, hint)
+	r.refuseUnknownOptions(options, knownOAuthOption, removeOr+hint)
 	if grant := options["oauth.client.credentials.grant.type"]; grant != "" && grant != "client_credentials" {
 		r.addError(keyJAAS, "ackproxy supports only client_credentials in oauth.client.credentials.grant.type", hint)
 	}
@@ -46,6 +51,7 @@ func (r *reader) readStrimziOAuth() *OAuth {
 	o.TokenURL = options["oauth.token.endpoint.uri"]
 	o.ClientID = options["oauth.client.id"]
 	o.ClientSecret = options["oauth.client.secret"]
+	o.MayEncodeCredentials = true // since 0.18
 	o.CA = r.readTokenTrustStore(options, "oauth.ssl.")
 	o.CASetting = "the option oauth.ssl.truststore.location of " + keyJAAS
 	o.Form = url.Values{}

@@ -147,19 +147,27 @@ func (r *reader) storeFromFirstSetKey(keys ...string) Store {
 	value := r.propertyValue(key)
 	store := Store{Place: r.placeOf(key)}
 	if info, err := os.Stat(r.path); err == nil && info.Mode().IsRegular() { // a pipe can be read only once
-		brokers, _ := r.readBootstrapServers()
-		store.Secrets.Origin = certs.Origin{Path: r.path, Bootstrap: strings.Join(brokers, ",")}
+		store.Secrets.Origin = certs.Origin{Path: r.path, Bootstrap: strings.Join(r.bootstrap, ",")}
 	}
 
 	// messages repeat a path, so a key is never one
 	if strings.HasSuffix(key, ".location") && !strings.Contains(value, "-----BEGIN") {
-		store.Path = r.resolveRelativePath(value)
+		store.Path = r.resolveStorePath(key, value)
 		return store
 	}
 
 	store.Path = r.path
 	store.Secrets.Inline = strings.ReplaceAll(value, `\n`, "\n")
 	return store
+}
+
+// resolveStorePath is like resolveRelativePath, for a path that messages repeat even if its file is missing.
+func (r *reader) resolveStorePath(key, path string) string {
+	resolved := r.resolveRelativePath(path)
+	if printable, isJoined := cutJoinedText(path, joinedSettingOrComment); isJoined && !pathExists(resolved) {
+		r.addError(key, joinedProblem(printable), joinedHint)
+	}
+	return resolved
 }
 
 // resolveRelativePath looks for a relative path in the working directory, as Kafka's tools do, and then beside the
