@@ -2,6 +2,7 @@ package helm
 
 import (
 	"os"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -75,5 +76,22 @@ func TestChartPodsTakeTheirOwnCAAndUser(t *testing.T) {
 	out, diag, err := injected(t, values, "--show-only=templates/operator.yaml")
 	if _, pod, _ := strings.Cut(out, "\ntemplate:"); err != nil || strings.Contains(pod, "app.kubernetes.io/instance") {
 		t.Errorf("got %v, want an operator's pod without the instance label:\n%s%s", err, out, diag)
+	}
+}
+
+// The image's variables and defaults suit a proxy. Commands in the chart's own pods would warn of them.
+func TestChartPodsDoNotLookLikeProxies(t *testing.T) {
+	testenv.Needs(t, "Helm")
+	const listener = `ACKPROXY_LISTEN_BOOTSTRAP .*\n *value: 127\.0\.0\.1:19092\n`
+	for template, wants := range map[string][]string{
+		"live":     {listener},
+		"operator": {listener, `ACKPROXY_STATE_DIR .*\n *value: /var/lib/ackproxy\n`},
+	} {
+		out, diag, err := injected(t, platformValues, "--show-only=templates/"+template+".yaml")
+		for _, want := range wants {
+			if err != nil || !regexp.MustCompile(want).MatchString(out) {
+				t.Errorf("%s: got %v, want %s in\n%s%s", template, err, want, out, diag)
+			}
+		}
 	}
 }

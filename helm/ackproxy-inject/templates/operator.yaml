@@ -70,6 +70,10 @@ template:
         args: [--kubectl-idle]
         resources: {{ toJson ($operator.resources | default dict) }}
         env:
+          - name: ACKPROXY_LISTEN_BOOTSTRAP # no proxy runs here, and "validate" would warn of the image's 0.0.0.0
+            value: 127.0.0.1:19092
+          - name: ACKPROXY_STATE_DIR # exists in the image, so the commands see that this pod has no spool
+            value: /var/lib/ackproxy
           - name: ACKPROXY_VALIDATE_FROM
             value: {{ printf "kafka:%s" $topic | quote }}
           - name: ACKPROXY_AUDIT_EXTRA_SINK

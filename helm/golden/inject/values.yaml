@@ -78,6 +78,8 @@ spec:
           env:
             - name: ACKPROXY_AUDIT_EXTRA_SINK
               value: "{\"cluster\":{\"bootstrap\":[\"audit-kafka:9093\"],\"sasl\":{\"mechanism\":\"SCRAM-SHA-512\",\"password_file\":\"/secrets/audit/password\",\"username\":\"audit-reader\"},\"tls\":{}},\"topic\":\"ackproxy.audit\",\"type\":\"kafka\"}"
+            - name: ACKPROXY_LISTEN_BOOTSTRAP # no proxy runs here, and "validate" would warn of the image's 0.0.0.0
+              value: 127.0.0.1:19092
             - name: ACKPROXY_ADMIN_READABLE_FROM
               value: loopback
             - name: KUBECTL_ACKPROXY_CHART_NAMESPACE # the web UI shows commands for the kubectl plugin
