@@ -13,7 +13,7 @@ func TestPermissionsPage(t *testing.T) {
 	text := readFromRoot(t, page)
 	for begin, generated := range map[string]string{
 		"<!-- make docs -->\n":            setup.RoleTables(),
-		"<!-- make docs: KafkaUser -->\n": setup.KafkaUserExample(),
+		"<!-- make docs: KafkaUser -->\n": setup.KafkaUserExamples(),
 	} {
 		before, rest, _ := strings.Cut(text, begin)
 		_, after, _ := strings.Cut(rest, end)

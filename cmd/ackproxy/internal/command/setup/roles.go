@@ -98,8 +98,20 @@ func RoleTables() string {
 	return page.String()
 }
 
-// KafkaUserExample returns the proxy role as a KafkaUser of Strimzi, in Markdown for the manual.
-func KafkaUserExample() string {
+const kafkaUserHead = `apiVersion: kafka.strimzi.io/v1
+kind: KafkaUser
+metadata:
+  name: ackproxy-%s
+  labels: {strimzi.io/cluster: my-cluster}
+spec:
+  authentication: {type: scram-sha-512}
+  authorization:
+    type: simple
+    acls:
+`
+
+// KafkaUserExamples returns each role as a KafkaUser of Strimzi, in Markdown for the manual.
+func KafkaUserExamples() string {
 	example := scope{
 		topics:     []string{"orders"},
 		groups:     []string{"billing"},
@@ -107,27 +119,32 @@ func KafkaUserExample() string {
 		auditTopic: defaultAuditTopic,
 	}
 
-	var user strings.Builder
-	user.WriteString(`apiVersion: kafka.strimzi.io/v1
-kind: KafkaUser
-metadata:
-  name: ackproxy-proxy
-  labels: {strimzi.io/cluster: my-cluster}
-spec:
-  authentication: {type: scram-sha-512}
-  authorization:
-    type: simple
-    acls:
-`)
-	for _, g := range example.grantsForRole(roleProxy) {
-		operations := strings.ReplaceAll(g.operations, " ", ", ")
-		for _, r := range g.resources() {
-			fields := "type: " + r.resourceType
-			if r.name != "" {
-				fields += ", name: " + r.name
+	var users []string
+	for _, role := range roles {
+		var user strings.Builder
+		fmt.Fprintf(&user, kafkaUserHead, role)
+		for _, g := range example.grantsForRole(role) {
+			operations := strings.ReplaceAll(g.operations, " ", ", ")
+			for _, r := range g.resources() {
+				fmt.Fprintf(&user, "      - {resource: {%s}, operations: [%s]}\n", r.strimziFields(), operations)
 			}
-			fmt.Fprintf(&user, "      - {resource: {%s}, operations: [%s]}\n", fields, operations)
 		}
+		users = append(users, user.String())
 	}
-	return "\n```yaml\n" + user.String() + "```\n"
+	return "\n```yaml\n" + strings.Join(users, "---\n") + "```\n"
+}
+
+// strimziFields returns a resource as the fields of a KafkaUser's ACL, in YAML.
+func (r resource) strimziFields() string {
+	fields := "type: " + strings.Replace(r.resourceType, "transactional-id", "transactionalId", 1)
+	prefix, isPrefix := strings.CutSuffix(r.name, "*")
+	switch {
+	case r.name == "":
+		return fields
+	case r.name == "*": // Kafka's wildcard is a literal name
+		return fields + `, name: "*"`
+	case isPrefix:
+		return fields + ", name: " + prefix + ", patternType: prefix"
+	}
+	return fields + ", name: " + r.name
 }
