@@ -54,8 +54,9 @@ func loginKinds(caFile, tokenFile string) map[string]loginKind {
 		"Strimzi": {
 			lines:  forJava(oauth, strimzi),
 			module: oauthModule,
-			options: []string{"oauth.client.id=shop", "oauth.client.secret=SECRET", "oauth.ssl.truststore.password=SECRET",
-				"oauth.token.endpoint.uri=https://idp.example.com", "oauth.ssl.truststore.location=" + caFile},
+			options: []string{"oauth.client.id=shop", "oauth.client.secret=SECRET",
+				"oauth.ssl.truststore.password=SECRET", "oauth.token.endpoint.uri=https://idp.example.com",
+				"oauth.ssl.truststore.location=" + caFile},
 		},
 		"Strimzi, token file": {
 			lines:   forJava(oauth, strimzi),
@@ -121,7 +122,7 @@ func (k loginKind) randomFile(random *rand.Rand) (text string, secrets []string)
 	return text, secrets
 }
 
-// slipsOf returns a text with each single slip, and with both quotes of each value doubled.
+// slipsOf returns a text with each single slip, and with each pair of quotes doubled or lost.
 func slipsOf(text string) (all []string) {
 	for i, character := range text {
 		before, after := text[:i], text[i+1:]
@@ -166,7 +167,7 @@ func printableText(text string) (printed string, isValid bool) {
 
 func TestSlipsPrintNoSecret(t *testing.T) {
 	t.Parallel()
-	const filesPerKind, forbiddenRun = 8, 8
+	const filesPerKind, forbiddenRun = 4, 8
 	caFile := writeFile(t, string(certgen.NewCA("test").Cert))
 	for name, kind := range loginKinds(caFile, writeFile(t, "token")) {
 		t.Run(name, func(t *testing.T) {

@@ -88,7 +88,10 @@ func addressHint(text string) string {
 	return "write https://HOST/PATH"
 }
 
-func (e *tokenEndpoint) fetchToken(ctx context.Context, transport http.RoundTripper) (none credential[string], err error) {
+func (e *tokenEndpoint) fetchToken(
+	ctx context.Context,
+	transport http.RoundTripper,
+) (none credential[string], err error) {
 	id, secret, err := e.credentials(ctx)
 	if err != nil {
 		return none, err
