@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	
+	"go.yaml.in/yaml/v4"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/clitest"
 )
