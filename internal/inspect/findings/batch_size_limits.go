@@ -36,10 +36,7 @@ func holdTimeGrowsWithBatchSize(v *ledger.View, t *ledger.Topic) bool {
 	for _, s := range v.Series[t] {
 		for i := range s.Cells {
 			if pace := &s.Cells[i].Samples[ledger.Slowness]; pace.Batches > 0 {
-				usual = append(usual, batchTime{
-					records: pace.TimePerBatch() / pace.TimePerRecord(),
-					hold:    pace.TimePerBatch(),
-				})
+				usual = append(usual, meanBatchOf(pace))
 			}
 		}
 	}
@@ -79,6 +76,59 @@ func detectHoldTimeGrowth(batches []batchTime) (grows, known bool) {
 	return sizes > 0 && holds >= sizes/2, sizes > 0
 }
 
+// isWorkInBulk reports whether batches of very different sizes took about equally long, while some were late.
+func isWorkInBulk(v *ledger.View, t *ledger.Topic, late []*ledger.LateBatch) bool {
+	const (
+		minSmallBatches = 2 // one may have met a slow record, or a pause of its process
+		similarShare    = 2.0 / 3
+	)
+
+	var batches []batchTime
+	var during ledger.Span
+	var largest float64
+	for _, b := range withoutBatchesQueuedBehindLarger(late) {
+		batches = append(batches, batchTime{records: float64(max(b.Records, 1)), hold: float64(b.Hold)})
+		during = during.With(ledger.Span{From: b.Acquired, To: b.Acquired.Add(b.Hold)})
+		largest = max(largest, float64(b.Records))
+	}
+
+	var smallHolds, largeHolds []float64
+	for _, b := range append(batches, timelyBatchesDuring(v, t, during)...) {
+		if distinctBatchSizeRatio*b.records <= largest {
+			smallHolds = append(smallHolds, b.hold)
+		} else {
+			largeHolds = append(largeHolds, b.hold)
+		}
+	}
+	if len(smallHolds) < minSmallBatches || len(largeHolds) == 0 {
+		return false
+	}
+
+	slices.Sort(smallHolds)
+	slices.Sort(largeHolds)
+	return smallHolds[(len(smallHolds)-1)/2] >= similarShare*largeHolds[len(largeHolds)/2]
+}
+
+// timelyBatchesDuring returns the batches that were finished within the lock. It leaves out clients that fetch ahead,
+// because their small batches wait for the large ones.
+func timelyBatchesDuring(v *ledger.View, t *ledger.Topic, during ledger.Span) (timely []batchTime) {
+	lock := float64(cmp.Or(t.Lock, ledger.DefaultLock))
+	for _, s := range v.Series[t] {
+		for i := range s.Cells {
+			pace := &s.Cells[i].Samples[ledger.Slowness]
+			isDuring := during.From <= s.Cells[i].Start && s.Cells[i].Start < during.To
+			if isDuring && pace.Batches > 0 && pace.TimePerBatch() < lock && !prefetches(s.Member) {
+				timely = append(timely, meanBatchOf(pace))
+			}
+		}
+	}
+	return timely
+}
+
+func meanBatchOf(pace *ledger.Sample) batchTime {
+	return batchTime{records: pace.TimePerBatch() / pace.TimePerRecord(), hold: pace.TimePerBatch()}
+}
+
 // batchSizeLimitRule returns the rule for a topic whose members finish so many records within their lock.
 func batchSizeLimitRule(v *ledger.View, t *ledger.Topic, records int64) fetchRule {
 	if holdTimeGrowsWithBatchSize(v, t) && len(v.ProxiesWithout(release.Pacing, t.Group.Name)) == 0 {
@@ -104,16 +154,16 @@ func suggestBatchSizeLimit(v *ledger.View, t *ledger.Topic, f *Finding, records 
 	suggestFetchRules(v, f, effect+" "+SmallBatchCaveat, r)
 }
 
-func isFromPrefetchingClient(b *ledger.LateBatch) bool {
-	return strings.HasPrefix(b.Member.Software, "kgo")
-}
+func prefetches(m *ledger.Member) bool { return strings.HasPrefix(m.Software, "kgo") }
+
+func isFromPrefetchingClient(b *ledger.LateBatch) bool { return prefetches(b.Member) }
 
 // suggestRemedyForExpiredLocks is for a time in which locks expire. A pause would only make the next batches larger.
 func suggestRemedyForExpiredLocks(v *ledger.View, t *ledger.Topic, f *Finding, during ledger.Span) {
 	late := slices.DeleteFunc(slices.Clone(t.Late), func(b *ledger.LateBatch) bool {
 		return b.Acquired.Add(b.Hold) < during.From || lockWasRaised(t, b)
 	})
-	if size := maxBatchSizeWithinLock(late); len(late) > 0 && size > 0 {
+	if size := maxBatchSizeWithinLock(v, t, late); len(late) > 0 && size > 0 {
 		batches := int64(len(late))
 		f.addEvidence("%s %s acknowledged after the lock, so the work goes on.",
 			english.GroupedCount(batches, "batch"), english.OneOrMany(batches, "was", "were"))

@@ -147,6 +147,7 @@ func TestHoleBeforeTheLogIsNotUnseen(t *testing.T) {
 		a := l.Member("pod-a")
 		c.old(a.Deliver(0, 0, 9, 1), a)
 		a.Deliver(13, 20, 29, 1).Ack(14, "accept")
+		a.Control(15, `"kind":"stop"`)
 		if got := read(t, New(ledger.Options{}), l.Written()[c.skipped:]).
 			Snapshot(ledger.ExternalFacts{}).Topics[0].Balance; got.Unseen != c.unseen || got.Accepted != 20 {
 			t.Errorf("%s: %v, want 20 accepted and %d unseen", name, got, c.unseen)

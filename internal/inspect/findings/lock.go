@@ -78,7 +78,7 @@ func newLockTooShortFinding(v *ledger.View, t *ledger.Topic, total *ledger.Cell,
 	lock := latest.Lock
 	enough := roundUpLockDuration(time.Duration(float64(longest.Hold)*headroom) * time.Microsecond)
 
-	since, size := latest.Acquired, maxBatchSizeWithinLock(late)
+	since, size := latest.Acquired, maxBatchSizeWithinLock(v, t, late)
 	clients := map[*ledger.Client]bool{}
 	for _, b := range late {
 		since = min(since, b.Acquired)
@@ -133,6 +133,9 @@ func newLockTooShortFinding(v *ledger.View, t *ledger.Topic, total *ledger.Cell,
 			english.GroupedCount(longest.Records, "record"), formatMicros(longest.Hold)),
 	}
 
+	if isWorkInBulk(v, t, late) {
+		f.addEvidence("Far smaller batches took about as long as large ones, so a batch size limit would not help.")
+	}
 	f.Evidence = append(f.Evidence, describeLatestRefusedAck(t, v.From)...)
 	if lockWasRaised(t, latest) {
 		f.Evidence = append(f.Evidence,
@@ -161,7 +164,11 @@ func lockLimitAdvice(lock time.Duration) string {
 
 // maxBatchSizeWithinLock returns how many records each of some batches would have finished within its lock. That may be
 // none.
-func maxBatchSizeWithinLock(late []*ledger.LateBatch) int64 {
+func maxBatchSizeWithinLock(v *ledger.View, t *ledger.Topic, late []*ledger.LateBatch) int64 {
+	if isWorkInBulk(v, t, late) {
+		return 0
+	}
+
 	size := int64(math.MaxInt64)
 	for _, b := range withoutBatchesQueuedBehindLarger(late) {
 		size = min(size, int64(float64(b.Records)*float64(b.Lock)/(float64(b.Hold)*headroom)))

@@ -168,7 +168,9 @@ func addOverloadFinding(v *ledger.View, t *ledger.Topic, overloads []*expiredBat
 	f.addEvidence("%s has got %s, which take %s at the earlier pace.",
 		clientDisplayName(v, latest.member.Client.ClientKey), english.GroupedCount(latest.records, "record"),
 		formatMicros(latest.expectedWorkTime()))
-	suggestBatchSizeLimit(v, t, f, batchSizeThatFitsLock(v, t, &latest.pace))
+	if !isWorkInBulk(v, t, t.Late) {
+		suggestBatchSizeLimit(v, t, f, batchSizeThatFitsLock(v, t, &latest.pace))
+	}
 	return found
 }
 

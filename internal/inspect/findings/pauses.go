@@ -22,6 +22,8 @@ func findDeliveryStalls(v *ledger.View, t *ledger.Topic) (r ruleResult) {
 		switch {
 		case p.Length() < ledger.MinTroubleDuration && (p.Fetched || p.Closed || p.Ongoing):
 			continue
+		case p.NothingWaited && !p.Ongoing:
+			continue
 		case p.Fetched:
 			text += " The broker kept responding to fetches."
 		case p.Closed:

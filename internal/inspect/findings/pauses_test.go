@@ -436,3 +436,27 @@ func TestOutagesInARow(t *testing.T) {
 		t.Errorf("%d of 4 outages are named: %+v", len(found), found)
 	}
 }
+
+func TestCrashOnAnIdleQueueIsNoStall(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		hasEmptyFetches bool
+		records         int64
+		want            string
+	}{
+		"the new member finds nothing": {true, 1, ""},
+		"it finds a record at once":    {false, 1, "slow"},
+		"it gets a backlog later":      {true, 60, "slow"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			q := newSteadyQueue()
+			q.replace()
+			if c.hasEmptyFetches {
+				q.Requests(q.at+45, q.at+58, 26, EmptyFetches)
+			}
+			q.resume(60, c.records)
+			q.flow(30)
+			expect(t, q.Log, ledger.Options{}, ledger.ExternalFacts{}, c.want)
+		})
+	}
+}

@@ -143,3 +143,37 @@ func TestFixSparesARestartedPodWhoseLastThreadHasDoneLittle(t *testing.T) {
 		}
 	}
 }
+
+func TestThreadFailsAfterItsPodHasRecovered(t *testing.T) {
+	t.Parallel()
+	for name, failsAgain := range map[string]bool{"one thread fails again": true, "all stay healthy": false} {
+		t.Run(name, func(t *testing.T) {
+			l, w := &Log{Version: "0.12.0"}, newTraffic(1)
+			for pod := range 3 {
+				for thread := range 6 {
+					m := l.Member(fmt.Sprint("pod-", pod))
+					m.Client = fmt.Sprint("thread-", thread)
+					m.ID = fmt.Sprint("m", pod, "-", thread)
+					releases := map[bool]float64{true: 1}
+					w.work(m, 0, 100, 4, 10, releases[pod == 0])
+					w.work(m, 100, 400, 4, 10, 0)
+					w.work(m, 400, 460, 4, 10, releases[failsAgain && pod == 0 && thread == 1])
+				}
+			}
+
+			var ended, rules []string
+			for _, f := range ofKind(reportOn(l.String(), ledger.Options{}, ledger.ExternalFacts{}), Outlier) {
+				if f.Ongoing {
+					rules = append(rules, f.Rule)
+				} else {
+					ended = append(ended, f.Text)
+				}
+			}
+			selectsThread := len(rules) == 1 && strings.Contains(rules[0], `proxy: "pod-0", client_id: "thread-1"`)
+			if len(ended) != 1 || selectsThread != failsAgain || (len(rules) > 0) != failsAgain {
+				t.Errorf("got the ended outliers %q and the rules %q, want one for the pod, and a rule for the thread: %t",
+					ended, rules, failsAgain)
+			}
+		})
+	}
+}

@@ -61,7 +61,7 @@ func (v *View) buildAccounts() map[*Topic][]*Account {
 		}
 		account := &Account{Partition: p, Broker: v.Brokers.Partition(p.Topic.Group.Name, p.Topic.ID, p.Index)}
 		for r := range p.released.All() {
-			account.unsettled.Set(r.First, r.Last, r.Value)
+			account.addUnsettled(r.First, r.Last, r.Value)
 		}
 		accounts[p] = account
 	}
@@ -97,6 +97,16 @@ func (v *View) buildAccounts() map[*Topic][]*Account {
 		}
 	}
 	return byTopic
+}
+
+func (v *View) accountsByPartition() map[*Partition]*Account {
+	all := map[*Partition]*Account{}
+	for _, accounts := range v.Accounts {
+		for _, account := range accounts {
+			all[account.Partition] = account
+		}
+	}
+	return all
 }
 
 func (account *Account) addOffsetsFromSeries(s *Series) {
@@ -198,7 +208,7 @@ func (account *Account) Unsettled() (waiting, held int64) {
 	for r := range account.History.Within(first, account.Broker.Log.End-1) {
 		for latest := range account.unsettled.Within(r.First, r.Last) {
 			switch {
-			case r.Value.settledAtCount > 0:
+			case r.Value.settledAtCount > 0 && latest.Value.member == nil:
 			case latest.Value.state == stateInFlight:
 				held += latest.Size()
 			default:

@@ -8,18 +8,15 @@ import (
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
 	"github.com/ackproxy/ackproxy/internal/inspect/timeline"
 	"github.com/ackproxy/ackproxy/internal/util/micros"
-	"github.com/ackproxy/ackproxy/internal/util/ranges"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
 // recordEnding says whether a record has ended badly, and what has become of its dead letter.
 type recordEnding struct {
-	discarded  bool // it was rejected or archived
-	deadLetter deadLetterState
-	acceptedAt micros.Time // when it was accepted although it was discarded, after a reset of its group; otherwise 0
-	// discardedAt is set only if an Accept was read before, and may have happened later.
-	discardedAt micros.Time
-	counted     bool // its dead letter is among the new ones of the period
+	discarded      bool // it was rejected or archived
+	isAlsoAccepted bool // it was discarded, and accepted at another time
+	deadLetter     deadLetterState
+	counted        bool // its dead letter is among the new ones of the period
 	// the delivery count for which a policy wrote the dead letter without an acknowledgement; 0 if none did
 	inferredAtCount uint8
 }
@@ -30,14 +27,16 @@ type deadLetterState uint8
 const (
 	deadLetterNone deadLetterState = iota
 	deadLetterSpooled
-	deadLetterLostLater // from the spool, after the period
-	deadLetterLost      // from the spool
-	deadLetterProduced
+	deadLetterLostLater      // from the spool, after the period
+	deadLetterLost           // from the spool
 	deadLetterWithoutPayload // produced, with headers only
+	deadLetterProduced       // one complete dead letter is enough
 	deadLetterExisting       // the record is itself a dead letter, so none was written
 )
 
-func (l deadLetterState) exists() bool { return l == deadLetterSpooled || l >= deadLetterProduced }
+func (l deadLetterState) exists() bool {
+	return l == deadLetterSpooled || l >= deadLetterWithoutPayload
+}
 
 func deadLetterStateOf(l *event.DeadLetters) deadLetterState {
 	switch {
@@ -163,14 +162,6 @@ func (l *Ledger) updateDeadLetterState(e *story.Event, p *Partition, reported re
 	}
 
 	p.Topic.updateSpoolActivity(e, state, spooled)
-}
-
-// Accepted reports whether the broker has applied an Accept of the offset first, and how far up to last that is the
-// same.
-func (p *Partition) Accepted(first, last int64) ranges.Run[bool] {
-	h := p.History.At(first, last)
-	end := p.endings.At(first, h.Last)
-	return ranges.Run[bool]{First: first, Last: end.Last, Value: h.Value.settledAtCount > 0 && end.Value.isAccepted()}
 }
 
 // deadLetterFailures sums up the latest streak of requests whose Rejects have got no dead letters.

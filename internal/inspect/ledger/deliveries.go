@@ -293,7 +293,7 @@ func (l *Ledger) addAcquiredRecords(e *story.Event, b *Batch, template deliveryR
 	for end := first - 1; end < last; first = end + 1 {
 		var delivery *deliveryRange
 		delivery, end = l.splitOutRange(b, template.partition, first, last)
-		if delivery == nil && e.RecoveredFrom != "" { // after a crash, an event can be written again under a new number
+		if delivery == nil && b.Member.wasReadFromOtherRun(e, template.partition, first) {
 			known := template.partition.History.At(first, end)
 			end = known.Last
 			if known.Value.hasDeliveryCount(template.deliveryCount) {
@@ -305,6 +305,7 @@ func (l *Ledger) addAcquiredRecords(e *story.Event, b *Batch, template deliveryR
 			delivery = l.addNewDelivery(b, template, first, end)
 		}
 
+		l.recordWriter(e, b.Member, template.partition, first, end)
 		delivery.lease.Apply(e, first)
 		if delivery.hasAnyFlag(flagNoAcquireEvent) { // it is no marker after all, so an expiry counts now
 			delivery.flags &^= flagNoAcquireEvent
@@ -349,7 +350,7 @@ func (l *Ledger) forEachRangeOfDelivery(
 			isKnown := known.Value.hasDeliveryCount(template.deliveryCount)
 			switch {
 			case marker.Value:
-			case isKnown && e.Type == event.TypeAck && e.RecoveredFrom != "": // the killed run has written it, too
+			case isKnown && e.Type == event.TypeAck && b.Member.wasReadFromOtherRun(e, p, first):
 			case !isKnown || hasAppliedFinalAck(e, first):
 				delivery = l.addNewDelivery(b, template, first, end)
 			case e.Type != event.TypeAck && e.Lease.Reason != event.ReasonReleased &&

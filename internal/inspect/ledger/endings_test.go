@@ -283,7 +283,7 @@ func TestDeliveryAfterASecondResetIsNoAccept(t *testing.T) {
 		}
 		a.Add(e)
 	}
-	expectLost(t, a.View(ExternalFacts{}), CauseRejected, 1)
+	expectBalance(t, a.View(ExternalFacts{}), Balance{Accepted: 1, InFlight: 1})
 }
 
 func TestResetOfTheGroupGivesAnotherEnding(t *testing.T) {

@@ -58,7 +58,8 @@ func (l *ledgerState) OffsetLookupTimes() []time.Time {
 
 	times := []time.Time{TimeOf(roundUpWithClockMargin(max(l.Begin, l.Since)))}
 	resumed := l.timesBeforeLongestPausesEnd(maxTimes)
-	for _, kind := range [][]micros.Time{logged, delivered, startedUp, l.limitReports.PauseStarts(), resumed} {
+	outages := l.decisiveTimesOfOutages(maxTimes)
+	for _, kind := range [][]micros.Time{logged, delivered, startedUp, l.limitReports.PauseStarts(), resumed, outages} {
 		slices.Sort(kind)
 		kind = slices.Compact(kind)
 		for _, at := range kind[:min(len(kind), maxTimes)] {

@@ -25,6 +25,7 @@ type Usage struct {
 	TotalCells   int // 700 bytes
 	Runs         int // runs in histories, 24 bytes
 	Marks        int // runs of markers, dead letters and releases, about 24 bytes
+	Stamps       int // runs of the stamps of settling deliveries, 56 bytes
 	Bursts       int // 72 bytes
 	SequenceRuns int // runs of sequence numbers, 24 bytes
 }
@@ -37,6 +38,7 @@ func memoryLimitsFor(o Options) memoryLimits {
 			TotalCells:   8_000,
 			Runs:         2_500_000,
 			Marks:        400_000,
+			Stamps:       20_000,
 			Bursts:       70_000,
 			SequenceRuns: 200_000,
 		},
@@ -95,6 +97,9 @@ func (l *Ledger) enforceMemoryLimits() {
 
 	if l.Used.Marks > l.Limits.Marks {
 		l.evictOldMarkersEndingsAndReleases()
+	}
+	if l.Used.Stamps > l.Limits.Stamps+minStampsPerPartition*len(l.partitions) {
+		l.mergeStampsToSaveMemory()
 	}
 	if l.Used.Bursts > l.Limits.Bursts+2*len(l.partitions) {
 		l.mergeBurstsToSaveMemory()
@@ -166,6 +171,26 @@ func (l *Ledger) mergeBurstsToSaveMemory() {
 			p.mergeBurstsAcrossShortPauses()
 		}
 		l.Used.Bursts += len(p.bursts)
+	}
+}
+
+// minStampsPerPartition keeps the times before and after a reset apart, however many partitions there are.
+const minStampsPerPartition = 16
+
+// mergeStampsToSaveMemory halves the stamps of each kind and partition that has more than its share.
+func (l *Ledger) mergeStampsToSaveMemory() {
+	share := l.Used.Stamps / len(l.partitions) / 4
+	l.Used.Stamps = 0
+	for _, p := range l.partitions {
+		for _, stamps := range []*stampMap{&p.accepts, &p.discards} {
+			if l.Options.Window > 0 {
+				stamps.evictBefore(l.end.Add(-2 * micros.FromDuration(l.Options.Window)))
+			}
+			for target := max(stamps.Len()/2, share); stamps.Len() > target; {
+				stamps.mergeCloseStamps()
+			}
+			l.Used.Stamps += stamps.Len()
+		}
 	}
 }
 
@@ -258,13 +283,12 @@ func (l *Ledger) foldOldestIntoTotals(rangeCount, outcomeCount int) {
 		chosen = append(chosen, selectOldestBatches(undecided, excess)...)
 	}
 
-	l.fixEndingsReadOutOfOrder()
-	classifications := v.classifyDeliveries(chosen, l.deliveryEnds[:outcomeCount])
+	classifications := deduplicateOutcomes(v.classifyDeliveries(chosen, l.deliveryEnds[:outcomeCount]))
 	l.addOutcomesToTotals(l.totals, v.markReplayed(classifications))
 
 	for _, item := range classifications {
 		if item.kind == OutcomeArchived && item.cause != CauseEndNotLogged {
-			l.markDiscarded(item.partition, item.first, item.last, item.at)
+			l.recordDiscard(item.partition, item.first, item.last, newDeliveryStamp(item.member, item.at, item.deliveryCount))
 		}
 		for r := range item.partition.History.Within(item.first, item.last) {
 			if item.kind == OutcomeRepeated {
@@ -348,7 +372,13 @@ func countRanges(batches []*Batch) (n int) {
 func (l *Ledger) evictBefore(from micros.Time) {
 	oldPeriod := func(p *periodTotals) bool { return p.start.Add(l.periodWidth()) <= from }
 	l.deliveryEnds = slices.DeleteFunc(l.deliveryEnds, func(o deliveryEnd) bool { return o.at < from })
-	l.Gaps = slices.DeleteFunc(l.Gaps, func(gap coverage.Gap) bool { return micros.FromTime(gap.To) < from })
+	l.Gaps = slices.DeleteFunc(l.Gaps, func(gap coverage.Gap) bool {
+		isOld := micros.FromTime(gap.To) < from
+		if isOld {
+			l.addEarlierGap(gap)
+		}
+		return isOld
+	})
 	maps.DeleteFunc(l.totals, func(key totalKey, _ *Total) bool {
 		return key.period.Add(l.periodWidth()) <= from
 	})
@@ -418,6 +448,7 @@ func (l *Ledger) evictBefore(from micros.Time) {
 		}
 		l.Used.Runs -= p.History.Len()
 		l.Used.Marks -= p.countMarkersEndingsAndReleases()
+		l.Used.Stamps -= p.accepts.Len() + p.discards.Len()
 		l.Used.Bursts -= len(p.bursts)
 		delete(l.partitions, key)
 	}

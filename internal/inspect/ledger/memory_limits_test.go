@@ -30,6 +30,7 @@ func (ledger *Ledger) counted() (u Usage) {
 
 	for _, p := range ledger.partitions {
 		u.Runs += p.History.Len()
+		u.Stamps += p.accepts.Len() + p.discards.Len()
 		u.Bursts += len(p.bursts)
 		u.Marks += p.markers.Len() + p.endings.Len() + p.released.Len()
 	}

@@ -77,6 +77,8 @@ type Partition struct {
 	endings           ranges.Map[recordEnding]
 	// released has the records whose latest delivery was released. Such a delivery needs no deliveryRange.
 	released ranges.Map[unsettledDelivery]
+	// the latest deliveries that have ended with an Accept, and that were rejected or skipped
+	accepts, discards stampMap
 
 	latestSeries *Series         // an event counts in it several times
 	bursts       []deliveryBurst // oldest first
@@ -139,6 +141,8 @@ type Member struct {
 	batches        []*Batch      // batches that still have ranges, by the time of their delivery
 	Series         []*Series     // one for each partition, by its serial
 	highestOffsets map[int]int64 // the highest offset that it has received, by the serial of its partition
+
+	writtenEvents map[int][]writtenEvents // by the serial of the partition
 
 	SettledRenew *settledRenew // nil unless it still works on a record that a policy has settled
 

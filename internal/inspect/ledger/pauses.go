@@ -2,7 +2,6 @@ package ledger
 
 import (
 	"cmp"
-	"hash/maphash"
 	"maps"
 	"slices"
 	"sort"
@@ -10,11 +9,10 @@ import (
 	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
 	"github.com/ackproxy/ackproxy/internal/kafka/sharelag"
 	"github.com/ackproxy/ackproxy/internal/util/micros"
-	"github.com/ackproxy/ackproxy/internal/util/ranges"
 )
 
-// This file keeps the times in which a partition had deliveries, and a member had responses to its fetches. The cells
-// cannot tell those, because their intervals grow with the log.
+// This file keeps the times in which a partition had deliveries. The cells cannot tell those, because their intervals
+// grow with the log.
 
 // minPause is above what a restart of a proxy, a member or a broker takes.
 const minPause = 10 * micros.Second
@@ -110,34 +108,6 @@ func (p *Partition) mergeBurstsAcrossShortPauses() {
 	p.bursts = kept
 }
 
-// fetchActivity has the seconds around which brokers have responded to fetches, by a hash of group, member and broker.
-type fetchActivity struct {
-	secondsBySession map[uint64]*ranges.Set
-	runs             int
-	evictedAt        micros.Time // when the memory limit last cleared everything
-}
-
-func sessionHash(group, member string, broker int32) uint64 {
-	return maphash.Comparable(hashSeed, [2]string{group, member}) + uint64(broker)
-}
-
-func (l *Ledger) recordFetchActivity(sessionKeyHash uint64, from, to micros.Time) {
-	const margin, maxRuns = int64(minPause / 2 / micros.Second), 100_000
-	f := &l.fetches
-	if f.runs > maxRuns {
-		*f = fetchActivity{evictedAt: l.end}
-	}
-	if f.secondsBySession == nil {
-		f.secondsBySession = map[uint64]*ranges.Set{}
-	}
-	if f.secondsBySession[sessionKeyHash] == nil {
-		f.secondsBySession[sessionKeyHash] = new(ranges.Set)
-	}
-
-	f.runs += f.secondsBySession[sessionKeyHash].Set(max(from.Intervals(micros.Second)-margin, 0),
-		max(to.Intervals(micros.Second)+margin, 0), true)
-}
-
 // Pause is a time in which a partition had no delivery, although it usually has many. It goes on if the log ends with
 // it.
 type Pause struct {
@@ -205,10 +175,9 @@ func (v *View) PausesOf(t *Topic) (all []Pause) {
 				continue
 			}
 
-			middle := p.From.Add(p.Length() / 2).Intervals(micros.Second)
+			middle := p.From.Add(p.Length() / 2)
 			for _, s := range []session{before.last, after.first} {
-				seconds := v.fetches.secondsBySession[sessionHash(s.Member.Group, s.Member.ID, s.Broker)]
-				p.Fetched = p.Fetched || (seconds != nil && seconds.At(middle, middle).Value)
+				p.Fetched = p.Fetched || v.bestFetchResult(s, Span{From: middle, To: middle}) != noFetch
 			}
 
 			p.Closed = before.to <= p.Member.ClosedAt && p.Member.ClosedAt <= p.To // also under a limit before it
@@ -239,7 +208,8 @@ func isNothingWaiting(account *Account, p *Pause) bool {
 }
 
 // hasNothingWaitedBetween is for a pause that has ended. It goes by when the next record has arrived. If the brokers do
-// not tell, the fetches must have had responses, and the next delivery must not look like a backlog.
+// not tell, fetches must have had responses in its middle, or no records later, and the next delivery must not look
+// like a backlog.
 func (v *View) hasNothingWaitedBetween(account *Account, p *Pause, before, after *deliveryBurst) bool {
 	if after.lowest <= before.highest { // a record was left from before
 		return false
@@ -256,7 +226,8 @@ func (v *View) hasNothingWaitedBetween(account *Account, p *Pause, before, after
 
 	const minBacklogFactor = 10
 	usualSize := (before.highest - before.lowest + 1) / before.deliveries
-	return p.Fetched && after.firstSize < minBacklogFactor*max(usualSize, before.firstSize)
+	hasFetched := p.Fetched || v.hasEmptyFetchBetween(p.From.Add(p.Length()/2), before, after)
+	return hasFetched && after.firstSize < minBacklogFactor*max(usualSize, before.firstSize)
 }
 
 // timesBeforeLongestPausesEnd returns the times at which the ends of the partitions tell whether records have waited in

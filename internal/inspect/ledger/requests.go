@@ -30,8 +30,9 @@ type refusalKey struct {
 type Refusals struct {
 	refusalKey
 	Span
-	Streak  Span       // the latest time in which they have lasted without a break; it may be empty
-	times   ranges.Set // around the refusals, so that close ones join in any order
+	Streak Span // the latest time in which they have lasted without a break; it may be empty
+	// times has the times around the refusals, so that close ones join in any order. See extendStreak for its keys.
+	times   map[int32]*ranges.Set
 	Count   int64
 	Message string
 	Clients map[ClientKey]bool // a few
@@ -57,7 +58,11 @@ func (l *Ledger) applyRequestsEvent(e *story.Event, s *Stream) {
 	fetched := empty || (r.Confirmed && r.API == "ShareFetch")
 	// or else it has stopped in between
 	if fetched && float64(count)*float64(minPause+longest) >= float64(at.Sub(from)) {
-		l.recordFetchActivity(sessionHash(e.Target.Group, e.Actor.MemberID, brokerIDOf(e)), from, at)
+		result := otherResponse
+		if empty {
+			result = emptyFetch
+		}
+		l.recordFetchActivity(sessionHash(e.Target.Group, e.Actor.MemberID, brokerIDOf(e)), from, at, result)
 	}
 
 	confirmed := empty || r.Confirmed
@@ -173,13 +178,14 @@ func (l *Ledger) addRefusals(e *story.Event, fromConfirmedMember bool, more *Ref
 			refusalKey: unique.Make(more.refusalKey).Value(),
 			Message:    strings.Clone(more.Message),
 			Clients:    map[ClientKey]bool{},
+			times:      map[int32]*ranges.Set{},
 		} // Make copies the strings
 		all[r.refusalKey] = r
 	}
 
 	r.Count += more.Count
 	r.Span = r.Span.With(more.Span)
-	r.extendStreak(more.Span)
+	r.extendStreak(e, more)
 
 	if len(r.Clients) < maxClients {
 		r.Clients[unique.Make(ClientKey{
@@ -190,17 +196,44 @@ func (l *Ledger) addRefusals(e *story.Event, fromConfirmedMember bool, more *Ref
 	}
 }
 
-func (r *Refusals) extendStreak(more Span) {
-	const margin, maxRuns = MinTroubleDuration / 2, 32
-	r.times.Set(int64(more.From), int64(more.To.Add(2*margin)), true)
-	for joined := range r.times.All() {
-		run := Span{From: micros.Time(joined.First), To: micros.Time(joined.Last).Add(-2 * margin)}
+// leaderMoveErrors are what each client gets once when a partition has moved to another broker.
+var leaderMoveErrors = []int16{
+	kerr.NotLeaderForPartition.Code, kerr.FencedLeaderEpoch.Code, kerr.UnknownTopicOrPartition.Code,
+}
+
+// extendStreak adds the refusals of an event. Leaders move one after the other, and several times. So such errors last
+// only if they are about one partition, and come as often as a client retries.
+func (r *Refusals) extendStreak(e *story.Event, more *Refusals) {
+	const maxRuns, maxPartitions = 32, 1024
+	maxGap := MinTroubleDuration
+	key := int32(-1)
+	spans := []Span{more.Span}
+	if slices.Contains(leaderMoveErrors, r.Code) {
+		maxGap = minPause
+		if r.times[e.Target.Partition] != nil || len(r.times) < maxPartitions {
+			key = e.Target.Partition
+		}
+		if more.Length() > maxGap*micros.Duration(more.Count) { // only the first and the last have known times
+			spans = []Span{{From: more.From, To: more.From}, {From: more.To, To: more.To}}
+		}
+	}
+
+	if r.times[key] == nil {
+		r.times[key] = new(ranges.Set)
+	}
+	times := r.times[key]
+	for _, s := range spans {
+		times.Set(int64(s.From), int64(s.To.Add(maxGap)), true)
+	}
+
+	for joined := range times.All() {
+		run := Span{From: micros.Time(joined.First), To: micros.Time(joined.Last).Add(-maxGap)}
 		if run.Length() >= MinTroubleDuration && run.To >= r.Streak.To {
 			r.Streak = run
 		}
 	}
-	if r.times.Len() > maxRuns {
-		r.times.DropLowerHalf()
+	if times.Len() > maxRuns {
+		times.DropLowerHalf()
 	}
 }
 

@@ -109,7 +109,7 @@ func (l *Ledger) addBatchToTimeline(b *Batch, p *Partition) {
 		m.fetchedAt = b.Acquired
 		m.fetchedFrom = p.leader
 		p.Topic.Group.activity.recordFetchTime(m.Client.Proxy, b.Acquired)
-		l.recordFetchActivity(sessionHash(m.Group, m.ID, p.leader), b.Acquired, b.Acquired)
+		l.recordFetchActivity(sessionHash(m.Group, m.ID, p.leader), b.Acquired, b.Acquired, otherResponse)
 		l.addToTimeline(p, timeline.Key{Measure: timeline.Lock, Of: timeline.Group}, b.Acquired, int64(b.Lock))
 	}
 }

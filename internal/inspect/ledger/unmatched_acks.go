@@ -5,9 +5,9 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"time"
 	"unique"
 
+	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
 	"github.com/ackproxy/ackproxy/internal/inspect/timeline"
 	"github.com/ackproxy/ackproxy/internal/util/micros"
@@ -19,12 +19,8 @@ import (
 // holds the records. So this file matches each one that the broker has accepted to its member's earliest open delivery,
 // whichever event is read first.
 
-const (
-	// maxUnmatchedAcks limits the acknowledgements that wait for their delivery. Without the other log, they wait in
-	// vain.
-	maxUnmatchedAcks = 1 << 18
-	maxClockSkew     = micros.Duration(story.MaxSkew / time.Microsecond)
-)
+// maxUnmatchedAcks limits the acknowledgements that wait for their delivery. Without the other log, they wait in vain.
+const maxUnmatchedAcks = 1 << 18
 
 // memberName is what a broker knows a member by.
 type memberName struct{ group, id string }
@@ -221,11 +217,15 @@ func (l *Ledger) matchAckToBatch(b *Batch, p *Partition, ack unmatchedAck) (rest
 
 // tryMatchAckToRange applies the acknowledgement if it belongs to the range, and reports whether it does.
 func (l *Ledger) tryMatchAckToRange(b *Batch, delivery *deliveryRange, ack unmatchedAck) (wasApplied bool) {
-	status := delivery.lease.Status()
-	at := max(ack.at, b.Acquired)
+	// Only another clock can put an acknowledgement before its delivery. A client repeats one on a new connection.
+	action := ack.action.Value()
+	if ack.at < b.Acquired && coverage.ProxyOf(action.stream) == b.Member.Client.Proxy {
+		return false
+	}
 
 	// A Release comes before its redelivery, whatever the clocks of two proxies say.
-	action := ack.action.Value()
+	status := delivery.lease.Status()
+	at := max(ack.at, b.Acquired)
 	releasedElsewhere := action.forwardedType == event.AckRelease && action.stream != b.Member.Origin.ID
 	if status.Moved && releasedElsewhere && at < status.Changed.Add(maxClockSkew) {
 		at = min(at, status.Changed.Add(-1))

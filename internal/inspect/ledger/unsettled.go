@@ -2,7 +2,6 @@ package ledger
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
@@ -33,20 +32,42 @@ func (s offsetState) awaitsRedelivery() bool { return s == stateAvailable || s =
 // unsettledDelivery is the latest delivery of records that no acknowledgement has settled.
 type unsettledDelivery struct {
 	member        *Member // nil if no delivery is kept
+	acquiredAt    micros.Time
 	endedAt       micros.Time
 	deliveryCount uint8
 	deliveryLimit uint8 // 0 if the events have no limit, or only assume one
 	state         offsetState
 	countRepeats  bool // the next delivery has the same count
 	overdue       bool // no event has its end, although its lock is long over
+	// isOrderUnknown says that an Accept may have come before this delivery or after it.
+	isOrderUnknown bool
+}
+
+func (d *unsettledDelivery) stamp() deliveryStamp {
+	return newDeliveryStamp(d.member, d.acquiredAt, d.deliveryCount)
+}
+
+// replaces reports whether a delivery says more about its records than a known one.
+func (d *unsettledDelivery) replaces(known *unsettledDelivery, h deliveryHistory) bool {
+	if known.member == nil {
+		return true
+	}
+	order := cmp.Or(h.compareDeliveries(d.stamp(), known.stamp()), cmp.Compare(d.deliveryCount, known.deliveryCount))
+	if order == 0 && d.countRepeats != known.countRepeats {
+		return known.countRepeats
+	}
+	return cmp.Or(order, cmp.Compare(d.acquiredAt, known.acquiredAt)) >= 0
 }
 
 // isFinal reports whether the broker will not deliver the records again, although no member has accepted them.
 func (d *unsettledDelivery) isFinal(end recordEnding) bool {
 	// a policy may know of a limit that the log does not
 	letteredAtLimit := d.state == stateAvailable && end.inferredAtCount == d.deliveryCount
-	isArchived := d.state == stateArchived || d.state == stateArchivedUnlogged
-	return end.discarded || isArchived || letteredAtLimit
+	return d.isArchived() || letteredAtLimit
+}
+
+func (d *unsettledDelivery) isArchived() bool {
+	return d.state == stateArchived || d.state == stateArchivedUnlogged
 }
 
 func knownDeliveryLimit(status *story.LeaseStatus) uint8 {
@@ -66,6 +87,7 @@ func (v *View) addUnsettledRange(account *Account, b *Batch, delivery *deliveryR
 	end, ended := v.deliveryEndTime(b, &status)
 	latest := unsettledDelivery{
 		member:        b.Member,
+		acquiredAt:    b.Acquired,
 		endedAt:       end,
 		deliveryCount: delivery.deliveryCount,
 		deliveryLimit: knownDeliveryLimit(&status),
@@ -74,16 +96,30 @@ func (v *View) addUnsettledRange(account *Account, b *Batch, delivery *deliveryR
 
 	latest.overdue = status.Overdue(v.Now) && !delivery.hasAnyFlag(flagAcked) && delivery.cause == ""
 	latest.state = v.unsettledStateOf(b, delivery, &status, ended)
-	for r := range delivery.partition.History.Within(delivery.first, delivery.last) {
-		if r.Value.settledAtCount > 0 || (r.Value.Highest > delivery.deliveryCount && r.Value.repeatedCount == 0) {
+	account.addUnsettled(delivery.first, delivery.last, latest)
+}
+
+// addUnsettled keeps a delivery for the records that no later delivery has had.
+func (account *Account) addUnsettled(first, last int64, delivery unsettledDelivery) {
+	for first <= last {
+		r := account.precedenceAt(first, last, delivery.stamp(), delivery.isArchived())
+		first = r.Last + 1
+		if r.Value == settlementDecides {
 			continue
 		}
+
+		kept := delivery
+		if r.Value == neitherDecides {
+			kept.state = stateUnknown
+			kept.isOrderUnknown = true
+		}
+		h := account.History.At(r.First, r.First).Value
 		for known := range account.unsettled.Within(r.First, r.Last) {
-			if latest.state == stateInFlight || (known.Value.state != stateInFlight && known.Value.endedAt <= end) {
-				account.unsettled.Set(known.First, known.Last, latest)
+			if kept.replaces(&known.Value, h) {
+				account.unsettled.Set(known.First, known.Last, kept)
 			}
 		}
-		if latest.state == stateInFlight { // it may be from before the period
+		if kept.state == stateInFlight { // it may be from before the period
 			account.Lowest.lowerTo(someOffset(r.First))
 		}
 	}
@@ -139,11 +175,14 @@ func (v *View) cachedTopicScope(t *Topic) *story.Scope {
 		scope.Streams[m.Origin.ID] = true
 	}
 
-	for gaps := range maps.Values(v.GapsByProxy) {
-		for _, gap := range gaps {
-			if gap.MayConcernGroup(scope.Group, scope.Streams) {
-				scope.Gaps = append(scope.Gaps, gap)
+	// A gap before the period hides what became of a record, too. The run that it is about may have no member left.
+	for _, gap := range v.gapsUntilEnd {
+		isEarlier := !gap.To.IsZero() && micros.FromTime(gap.To) < v.From
+		if gap.MayConcernGroup(scope.Group, scope.Streams) || (isEarlier && v.served[gap.Proxy][scope.Group]) {
+			if isEarlier {
+				gap.Groups = []string{scope.Group}
 			}
+			scope.Gaps = append(scope.Gaps, gap)
 		}
 	}
 
@@ -190,6 +229,10 @@ func (v *View) countUnknownFromBeforePeriod(account *Account) {
 		if v.awaitedRedeliveryAtPeriodStart(account, r) {
 			v.countDeletedOrPassedAsUnknown(account, r)
 		}
+		hasEndedInPeriod := r.Value.state.awaitsRedelivery() && r.Value.endedAt >= v.From
+		if hasEndedInPeriod && v.classifyByDeliveryLimit(account.Topic, &r.Value) == classWaitingUnlessArchived {
+			account.MaybeArchived += r.Size()
+		}
 
 		undecided := v.mayBeArchivedUnseen(account.Topic, &r.Value)
 		if (!undecided && r.Value.state != stateUnknown) ||
@@ -230,10 +273,10 @@ func (v *View) countDeletedOrPassedAsUnknown(account *Account, r ranges.Run[unse
 // markUnknown marks and counts the offsets that have a record, and are neither settled nor known to be archived.
 func (account *Account) markUnknown(first, last int64) (records int64) {
 	for first <= last {
-		h := account.History.At(first, last)
-		marker := account.markers.At(first, h.Last)
+		settled := account.settlementAt(first, last)
+		marker := account.markers.At(first, settled.Last)
 		gone := account.Archived.At(first, marker.Last)
-		if h.Value.settledAtCount == 0 && !marker.Value && !gone.Value {
+		if settled.Value == notSettled && !marker.Value && !gone.Value {
 			account.unknown.Set(gone.First, gone.Last, true)
 			records += gone.Size()
 		}
@@ -270,7 +313,39 @@ func (v *View) isSettledWithoutEvent(account *Account, r ranges.Run[unsettledDel
 	due := v.latestPossibleStateChangeTime(account.Topic, &r.Value).Add(noticed)
 	logged := (account.AdvancedAt > due && v.QueriedAt.Sub(v.End) < noticed) || v.logsWouldShowRecentDeliveries(account)
 	settledAtBroker := v.QueriedAt > due && account.brokerReportsSettled(r.Last)
-	return logged && settledAtBroker && v.causeOfUnknownState(account.Topic, &r.Value) != story.EventsMissing
+	return logged && settledAtBroker && v.causeOfUnknownState(account.Topic, &r.Value) != story.EventsMissing &&
+		!v.mayRunHaveDiedSince(account.Topic, r.Value.endedAt)
+}
+
+// mayRunHaveDiedSince reports whether a proxy of a topic's group may have lost its last events after a time, although
+// no event says so. A kill is reported only by a next run that finds the disk, or the file.
+func (v *View) mayRunHaveDiedSince(t *Topic, since micros.Time) bool {
+	for _, run := range v.runsWithoutEnd(t) {
+		if run.Last.Add(maxIdleEventGap) < since {
+			continue
+		}
+
+		// A run with a member logs its fetches, if nothing else.
+		hasMember := slices.ContainsFunc(v.ByGroup[t.Group.Name], func(m *Member) bool {
+			return m.Origin == run && !v.IsGone(m)
+		})
+		isOverdue := run.Last < since.Add(noticeDelay) || run.Last.Add(maxIdleEventGap) < v.End
+		if _, next := v.neighbouringRunsOf(run); next != nil || (hasMember && isOverdue) {
+			return true
+		}
+	}
+	return false
+}
+
+// runsWithoutEnd returns the runs that have served the group of a topic, and of which no event reports a stop or a kill.
+func (v *View) runsWithoutEnd(t *Topic) (runs []*Stream) {
+	for _, s := range v.Streams {
+		hasServed := s.served.has(t.Group.Name) || s.waited.has(t.Group.Name)
+		if hasServed && !s.Stopped && !s.Killed && !s.killedLater {
+			runs = append(runs, s)
+		}
+	}
+	return runs
 }
 
 // classifyUnloggedLosses returns the classifications for records that their proxy could not know to be lost. Their

@@ -69,6 +69,7 @@ const (
 	flagRecovered       // the event was written after a crash, from the journal
 	flagDeadLetter      // the event names a dead letter
 	flagNoPayload       // the dead letter does not have the whole record
+	flagPreserved       // a dead letter with the whole record is in its topic
 	flagLimitFromBroker // a broker gave the delivery limit
 	flagLimitConfigured // the delivery limit is configured for the group
 	flagAtLimit         // the proxy took this delivery for the last
@@ -216,4 +217,6 @@ func offsetEventFromDeadLetter(e *Event, offset int64) (offsetEvent, bool) {
 func (e *offsetEvent) setDeadLetterFlags(l *event.DeadLetters) {
 	e.setFlagIf(flagDeadLetter, l != nil && l.State != event.LetterLost)
 	e.setFlagIf(flagNoPayload, l != nil && l.LacksPayload())
+	isInTopic := l != nil && l.State != event.LetterLost && l.State != event.LetterSpooled
+	e.setFlagIf(flagPreserved, isInTopic && !l.LacksPayload())
 }

@@ -9,7 +9,7 @@ import (
 type leaseHistory struct {
 	leases         []*lease
 	byHolder       map[unique.Handle[Holder]][]*lease // nil while there are few leases
-	deadLetter     *offsetEvent                       // the latest fact that names a dead letter
+	deadLetter     *offsetEvent                       // the latest fact that names a dead letter, or a complete one
 	orderedByClock bool                               // clocks of different proxies decided the order of deliveries
 }
 
@@ -42,8 +42,10 @@ func (history *leaseHistory) applyEvents(
 			continue
 		}
 
-		// a share.dead_letter event may say that the dead letter is lost
-		if f.hasAny(flagDeadLetter) || f.kind == kindDeadLetter {
+		// A share.dead_letter event may say that the dead letter is lost. One complete dead letter is enough.
+		isPreserved := history.deadLetter != nil && history.deadLetter.hasAny(flagPreserved)
+		namesDeadLetter := f.hasAny(flagDeadLetter) || f.kind == kindDeadLetter
+		if f.hasAny(flagPreserved) || (namesDeadLetter && !isPreserved) {
 			history.deadLetter = f
 		}
 		if ackedAfterLeaseEnd := l.applyEvent(f); visit != nil {

@@ -1,0 +1,185 @@
+package findings
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+
+	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
+	"github.com/ackproxy/ackproxy/internal/kafka/sharelag"
+
+	. "github.com/ackproxy/ackproxy/internal/testkit/logtest"
+)
+
+// addOutage adds an outage of the member's broker, or of all. One that ends at 0 goes on.
+func addOutage(m Consumer, reason string, from, to float64) {
+	fields := fmt.Sprintf(`,"reason":%q,"detail":"kafka-1.kafka:9092","from":%s`, reason, m.Stamp(from))
+	m.Control(from+1, `"kind":"unreachable"`+fields)
+	if to > 0 {
+		m.Control(to, `"kind":"reachable"`+fields)
+	}
+}
+
+func expectSucceeds(t *testing.T, r *Report, want CheckResult) {
+	t.Helper()
+	hasBrokerFinding := len(ofKind(r, Broker)) > 0
+	if r.Checks[Succeeds] != want || hasBrokerFinding != (want == Found) {
+		t.Errorf("succeeds is %s with the findings %q, want %s: %s", r.Checks[Succeeds], brief(r), want,
+			r.Topics[0].Reasons[Succeeds])
+	}
+}
+
+// In each case, the queue is idle from the second 100 on, and its broker is unreachable from 200 to 270.
+func TestOutageAfterAnIdlePeriod(t *testing.T) {
+	t.Parallel()
+	const notLeader = `"api":"ShareFetch","confirmed":true,"error_code":6,"error_name":"NOT_LEADER_OR_FOLLOWER"`
+	delivers := func(at float64) func(Consumer) {
+		return func(m Consumer) { m.Deliver(at, 1000, 1009, 1).Ack(at+0.5, "accept") }
+	}
+	fetchesAndDelivers := func(fields string) func(Consumer) {
+		return func(m Consumer) {
+			m.Requests(272, 285, 26, fields)
+			delivers(300)(m)
+		}
+	}
+
+	for name, c := range map[string]struct {
+		then      func(Consumer)
+		arrivedAt float64 // by the brokers' timestamps; 0 if they are not asked
+		want      CheckResult
+	}{
+		"records come at its end":             {delivers(271), 0, NotChecked},
+		"the brokers say that they waited":    {delivers(271), 210, Found},
+		"the brokers say that they are new":   {delivers(271), 270.5, OK},
+		"nothing follows":                     {func(Consumer) {}, 0, NotChecked},
+		"an empty fetch follows":              {fetchesAndDelivers(EmptyFetches), 0, OK},
+		"a fetch with an error proves little": {fetchesAndDelivers(notLeader), 0, NotChecked},
+	} {
+		t.Run(name, func(t *testing.T) {
+			l := thousandAccepted()
+			m := l.Member("pod-a")
+			m.Requests(110, 199, 180, EmptyFetches)
+			addOutage(m, "one_broker", 200, 270)
+			c.then(m)
+
+			a := read(t, New(ledger.Options{}), l.Lines())
+			var facts ledger.ExternalFacts
+			if c.arrivedAt > 0 {
+				facts = standing{at: 270, start: 1010, end: 1010}.brokers(m)
+				log := facts.Brokers.Groups["billing"].Partitions[0].Log
+				for i, age := range sharelag.Ages {
+					log.Arrived[i] = map[bool]int64{true: 10}[275-age.Seconds() < c.arrivedAt]
+				}
+			}
+			if times := a.OffsetLookupTimes(); !slices.ContainsFunc(times, Time(260).Equal) {
+				t.Errorf("the brokers would be asked for %v, want also 10 s before the end of the outage", times)
+			}
+			expectSucceeds(t, a.Snapshot(facts), c.want)
+		})
+	}
+}
+
+func TestOutageWhileNoMemberCanJoin(t *testing.T) {
+	t.Parallel()
+	l := thousandAccepted()
+	m := l.Member("pod-a")
+	m.Close(101, Accepted)
+	addOutage(m, "all_brokers", 300, 400)
+	checkAnswers(t, reportOn(l.String(), ledger.Options{}, ledger.ExternalFacts{}), "ok not_checked not_checked",
+		"could not connect to any broker for 1 min 40 s")
+}
+
+func TestRestartOfTheConsumerExcusesNoOutage(t *testing.T) {
+	t.Parallel()
+	l := thousandAccepted()
+	m := l.Member("pod-a")
+	addOutage(m, "one_broker", 101, 280)
+	m.Close(130, Accepted)
+	m.ID += "+"
+	m.Partition = 1
+	m.Broker = 2
+	newTraffic(1).work(m, 135, 290, 1, 10, 0)
+	expectSucceeds(t, reportOn(l.String(), ledger.Options{}, ledger.ExternalFacts{}), Found)
+}
+
+func TestOutageOfAProxyWithoutDeliveries(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		group string // that the new proxy is known to serve
+		want  CheckResult
+	}{
+		"it may serve any group":  {"", NotChecked},
+		"it serves another group": {"shipping", OK},
+	} {
+		t.Run(name, func(t *testing.T) {
+			l := thousandAccepted()
+			l.Member("pod-a").Close(101, Accepted)
+			replacement := l.Member("pod-b")
+			if c.group != "" {
+				replacement.In(c.group).Deliver(90, 0, 0, 1).Ack(91, "accept")
+			}
+			addOutage(replacement, "all_brokers", 110, 300)
+			expectSucceeds(t, reportOn(l.String(), ledger.Options{Group: "billing"}, ledger.ExternalFacts{}), c.want)
+		})
+	}
+}
+
+func TestOutageMayHideAPartitionFromTheWholeLog(t *testing.T) {
+	t.Parallel()
+	for from, want := range map[float64]CheckResult{0: NotChecked, 50: OK} {
+		l := thousandAccepted()
+		addOutage(l.Member("pod-a"), "one_broker", from, 0)
+		expectSucceeds(t, reportOn(l.String(), ledger.Options{}, ledger.ExternalFacts{}), want)
+	}
+}
+
+func TestLeaderMovesAreNoLastingFailure(t *testing.T) {
+	t.Parallel()
+	notLeader := refused("ShareFetch", 6, "NOT_LEADER_OR_FOLLOWER", true)
+	for name, c := range map[string]struct {
+		every float64 // seconds between refusals, for a minute
+		moves func(m *Consumer)
+		want  CheckResult
+	}{
+		"a move every 20 s":             {20, func(*Consumer) {}, OK},
+		"a move every 12 s":             {12, func(*Consumer) {}, OK},
+		"one partition after the other": {2, func(m *Consumer) { m.Partition++ }, OK},
+		"a partition without a leader":  {5, func(*Consumer) {}, Found},
+	} {
+		t.Run(name, func(t *testing.T) {
+			l := thousandAccepted()
+			m := l.Member("pod-a")
+			for at := 10.0; at <= 70; at += c.every {
+				m.Requests(at, at, 1, notLeader)
+				c.moves(&m)
+			}
+			expectSucceeds(t, reportOn(l.String(), ledger.Options{}, ledger.ExternalFacts{}), c.want)
+		})
+	}
+}
+
+func TestOutageOfAStrangerSparesAQueueThatIsSeenToBeIdle(t *testing.T) {
+	t.Parallel()
+	l := thousandAccepted()
+	l.Member("pod-a").Requests(110, 300, 380, EmptyFetches)
+	addOutage(l.Member("pod-b"), "all_brokers", 110, 0)
+	expectSucceeds(t, reportOn(l.String(), ledger.Options{}, ledger.ExternalFacts{}), OK)
+}
+
+func TestLogEndsWithTheStartOfAnOutage(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		then func(Consumer)
+		want CheckResult
+	}{
+		"nothing follows":      {func(Consumer) {}, NotChecked},
+		"the leader has moved": {func(m Consumer) { m.Deliver(204, 1000, 1000, 1).Ack(205, "accept") }, OK},
+	} {
+		t.Run(name, func(t *testing.T) {
+			l := thousandAccepted()
+			addOutage(l.Member("pod-a"), "one_broker", 200, 0)
+			c.then(l.Member("pod-a"))
+			expectSucceeds(t, reportOn(l.String(), ledger.Options{}, ledger.ExternalFacts{}), c.want)
+		})
+	}
+}

@@ -1,0 +1,65 @@
+package ledger
+
+import (
+	"testing"
+
+	"github.com/ackproxy/ackproxy/internal/testkit/logtest"
+)
+
+func TestRecordStaysUnknownAfterAGapBeforeThePeriod(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		end   func(logtest.Consumer) // of the run that had the record
+		since float64
+		want  Balance
+	}{
+		"a kill in the period":      {func(m logtest.Consumer) { m.Crash(20) }, 10, Balance{Accepted: 1, Unknown: 1}},
+		"a kill before the period":  {func(m logtest.Consumer) { m.Crash(20) }, 25, Balance{Accepted: 1, Unknown: 1}},
+		"a kill that is unreported": {func(logtest.Consumer) {}, 25, Balance{Accepted: 1, Unknown: 1}},
+		"a later period":            {func(m logtest.Consumer) { m.Crash(20) }, 70, Balance{}},
+		"a whole log":               {func(m logtest.Consumer) { m.Control(20, `"kind":"stop"`) }, 25, Balance{Accepted: 1}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			l := new(logtest.Log)
+			first, other := l.Member("pod-a"), l.Member("pod-b")
+			deliverAgain(first, 0, 0, logtest.Limit-1).Ack(5, "release")
+			c.end(first)
+			other.Unanswered(30, 31, 1)
+			other.Deliver(60, 1, 1, 1).Ack(61, "accept")
+			other.Requests(71, 80, 20, logtest.EmptyFetches)
+
+			v := viewOf(t, l, Options{Since: logtest.Time(c.since)}, ExternalFacts{Brokers: survey(81, 2, 0, 2)})
+			expectBalance(t, v, c.want)
+			expectLost(t, v, CauseDeliveryLimit, map[bool]int64{true: 1}[name == "a whole log"])
+		})
+	}
+}
+
+func TestHoleAtTheEndOfAFile(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		end  func(logtest.Consumer)
+		want Balance
+	}{
+		"the file still grows": {func(logtest.Consumer) {}, Balance{InFlight: 10, Unread: 10}},
+		"its event is late":    {func(m logtest.Consumer) { m.Control(27, `"kind":"digest"`) }, Balance{Unknown: 10}},
+		"its event is overdue": {func(m logtest.Consumer) { m.Control(40, `"kind":"digest"`) }, Balance{Unseen: 10}},
+		"the run has stopped":  {func(m logtest.Consumer) { m.Control(21, `"kind":"stop"`) }, Balance{Unseen: 10}},
+		"the run was killed":   {func(m logtest.Consumer) { m.Crash(21) }, Balance{Unseen: 10}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			l := new(logtest.Log)
+			m := l.Member("pod-a")
+			m.Deliver(1, 0, 9, 1).Ack(2, "accept")
+			m.Deliver(20, 20, 29, 1).Ack(20.5, "accept")
+			c.end(m)
+
+			got := balanceOf(viewOf(t, l, Options{}, ExternalFacts{}))
+			want := Balance{Accepted: 20}
+			want.Add(&c.want)
+			if got != want {
+				t.Errorf("the balance is %+v, want %+v", got, want)
+			}
+		})
+	}
+}
