@@ -207,6 +207,8 @@ type Topic struct {
 	Replayed int64 `json:"replayed,omitempty"`
 	// SkippedInPause counts the offsets that the group seems to have skipped after a pause, and that were not replayed.
 	SkippedInPause int64 `json:"skipped_in_pause,omitempty"`
+	// MaybeArchived counts the waiting records that are lost if the delivery limit is lower than assumed.
+	MaybeArchived int64 `json:"-"`
 	// UnlistedSkips has sentences about further records that a pause may have cost.
 	UnlistedSkips []string `json:"-"`
 	Upstream      string   `json:"-"` // the address of one of its brokers, if the log has one

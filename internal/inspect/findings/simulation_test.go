@@ -14,7 +14,8 @@ import (
 	. "github.com/ackproxy/ackproxy/internal/testkit/logtest"
 )
 
-// This file simulates a broker and its members. Its ledger uses none of the rules of the package.
+// This file writes the logs of workloads with one fault each, to test which finding names it. Its ledger uses none of
+// the rules of the package. The simulation in cmd/ackproxy plays real proxies, and judges the balance and the checks.
 
 const (
 	simulated = 240.0 // seconds
@@ -365,17 +366,6 @@ func TestSimulatedFaults(t *testing.T) {
 				}
 			}
 		})
-	}
-}
-
-func TestSimulatedMixesOfFaults(t *testing.T) {
-	t.Parallel()
-	for seed := range seedCount(10) {
-		var names []string
-		for _, i := range rand.New(rand.NewPCG(seed, 8)).Perm(len(faults))[:3] {
-			names = append(names, faults[i].name)
-		}
-		newSimulation(seed, names...).report(t, seed)
 	}
 }
 

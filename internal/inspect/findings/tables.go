@@ -171,6 +171,7 @@ func (topic *Topic) addAccounts(v *ledger.View, accounts []*ledger.Account) {
 	for _, account := range accounts {
 		topic.Balance.Add(&account.Balance)
 		topic.Spooled += account.Spooled
+		topic.MaybeArchived += account.MaybeArchived
 		topic.OldestWaitingMs = max(topic.OldestWaitingMs, v.OldestWait(account).Milliseconds())
 
 		if at := ledger.TimeOf(account.LastDelivery); at.After(topic.LastDelivery) {

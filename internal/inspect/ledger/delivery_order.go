@@ -20,7 +20,7 @@ const (
 
 // deliveryStamp places a delivery among the other deliveries of its record.
 type deliveryStamp struct {
-	from, to      micros.Time // both are the time of the delivery, until stamps are merged
+	from, to      micros.Time // the same time, until stamps are merged
 	proxy         string      // whose clock that is; empty for several
 	deliveryCount uint8
 }
@@ -29,8 +29,14 @@ func newDeliveryStamp(m *Member, at micros.Time, deliveryCount uint8) deliverySt
 	return deliveryStamp{from: at, to: at, proxy: m.Client.Proxy, deliveryCount: deliveryCount}
 }
 
-func (b *Batch) stampOf(delivery *deliveryRange) deliveryStamp {
-	return newDeliveryStamp(b.Member, b.Acquired, delivery.deliveryCount)
+// stampOf has the time of the acknowledgement that has ended a delivery. Any other end can be noticed long after the
+// next delivery, so the time of the delivery stands in for it.
+func (b *Batch) stampOf(delivery *deliveryRange, status *story.LeaseStatus) deliveryStamp {
+	at := b.Acquired
+	if status.AckApplied {
+		at = status.Changed
+	}
+	return newDeliveryStamp(b.Member, at, delivery.deliveryCount)
 }
 
 func (s deliveryStamp) hasClockOf(other deliveryStamp) bool {

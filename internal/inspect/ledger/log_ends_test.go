@@ -1,9 +1,11 @@
 package ledger
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/ackproxy/ackproxy/internal/testkit/logtest"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
 func TestRecordStaysUnknownAfterAGapBeforeThePeriod(t *testing.T) {
@@ -45,6 +47,7 @@ func TestHoleAtTheEndOfAFile(t *testing.T) {
 		"its event is late":    {func(m logtest.Consumer) { m.Control(27, `"kind":"digest"`) }, Balance{Unknown: 10}},
 		"its event is overdue": {func(m logtest.Consumer) { m.Control(40, `"kind":"digest"`) }, Balance{Unseen: 10}},
 		"the run has stopped":  {func(m logtest.Consumer) { m.Control(21, `"kind":"stop"`) }, Balance{Unseen: 10}},
+		"the member has left":  {func(m logtest.Consumer) { m.Close(21, logtest.Accepted) }, Balance{Unseen: 10}},
 		"the run was killed":   {func(m logtest.Consumer) { m.Crash(21) }, Balance{Unseen: 10}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -60,6 +63,38 @@ func TestHoleAtTheEndOfAFile(t *testing.T) {
 			if got != want {
 				t.Errorf("the balance is %+v, want %+v", got, want)
 			}
+		})
+	}
+}
+
+func TestLastDeliveryOfARunThatWasReplacedUnreported(t *testing.T) {
+	t.Parallel()
+	for starter, want := range map[string]Balance{"pod-a/2": unknown, "pod-b/1": held} {
+		t.Run(starter+" starts", func(t *testing.T) {
+			l, next := new(logtest.Log), new(logtest.Log)
+			deliverAgain(l.Member("pod-a"), 0, 0, logtest.Limit)
+			next.Control("next", 8, `"kind":"start"`)
+			lines := append(l.Lines(), strings.Replace(next.String(), "next/1", starter, 1))
+			expectBalance(t, readLines(t, New(Options{}), lines).View(ExternalFacts{}), want)
+		})
+	}
+}
+
+func TestRecordAtAnUnknownLimit(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		fetchesFrom float64
+		want        Balance
+	}{
+		"a later fetch is empty": {30, lost},
+		"a fetch in that moment": {3, waiting},
+	} {
+		t.Run(name, func(t *testing.T) {
+			l := &logtest.Log{LimitSource: event.LimitAssumed}
+			m := l.Member("pod-a")
+			deliverAgain(m, 0, 0, 2).Ack(2.5, "release")
+			m.Requests(c.fetchesFrom, c.fetchesFrom+5, 10, logtest.EmptyFetches)
+			expectBalance(t, viewOf(t, l, Options{}, ExternalFacts{}), c.want)
 		})
 	}
 }

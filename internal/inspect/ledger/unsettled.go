@@ -31,8 +31,8 @@ func (s offsetState) awaitsRedelivery() bool { return s == stateAvailable || s =
 
 // unsettledDelivery is the latest delivery of records that no acknowledgement has settled.
 type unsettledDelivery struct {
-	member        *Member // nil if no delivery is kept
-	acquiredAt    micros.Time
+	member        *Member     // nil if no delivery is kept
+	stampedAt     micros.Time // see stampOf
 	endedAt       micros.Time
 	deliveryCount uint8
 	deliveryLimit uint8 // 0 if the events have no limit, or only assume one
@@ -44,7 +44,7 @@ type unsettledDelivery struct {
 }
 
 func (d *unsettledDelivery) stamp() deliveryStamp {
-	return newDeliveryStamp(d.member, d.acquiredAt, d.deliveryCount)
+	return newDeliveryStamp(d.member, d.stampedAt, d.deliveryCount)
 }
 
 // replaces reports whether a delivery says more about its records than a known one.
@@ -56,7 +56,7 @@ func (d *unsettledDelivery) replaces(known *unsettledDelivery, h deliveryHistory
 	if order == 0 && d.countRepeats != known.countRepeats {
 		return known.countRepeats
 	}
-	return cmp.Or(order, cmp.Compare(d.acquiredAt, known.acquiredAt)) >= 0
+	return cmp.Or(order, cmp.Compare(d.stampedAt, known.stampedAt)) >= 0
 }
 
 // isFinal reports whether the broker will not deliver the records again, although no member has accepted them.
@@ -87,7 +87,7 @@ func (v *View) addUnsettledRange(account *Account, b *Batch, delivery *deliveryR
 	end, ended := v.deliveryEndTime(b, &status)
 	latest := unsettledDelivery{
 		member:        b.Member,
-		acquiredAt:    b.Acquired,
+		stampedAt:     b.stampOf(delivery, &status).to,
 		endedAt:       end,
 		deliveryCount: delivery.deliveryCount,
 		deliveryLimit: knownDeliveryLimit(&status),
@@ -306,6 +306,15 @@ func (v *View) hasGroupMovedPast(account *Account, r ranges.Run[unsettledDeliver
 	return account.AdvancedAt > due || (v.QueriedAt > due && account.brokerReportsSettled(r.Last))
 }
 
+// wasFetchedInVain reports whether a member with the partition got no record, well after some were given back.
+func (v *View) wasFetchedInVain(account *Account, returned *unsettledDelivery) bool {
+	if len(account.bursts) == 0 || v.LimitsByGroup[account.Topic.Group.Name] != nil { // a limit empties fetches, too
+		return false
+	}
+	lastBurst := &account.bursts[len(account.bursts)-1]
+	return v.hasEmptyFetchBetween(max(returned.endedAt.Add(noticeDelay), lastBurst.to), lastBurst, nil)
+}
+
 // isSettledWithoutEvent reports whether the brokers call records settled, and a further delivery of them would be in
 // the logs.
 func (v *View) isSettledWithoutEvent(account *Account, r ranges.Run[unsettledDelivery]) bool {
@@ -397,7 +406,7 @@ func (v *View) classifyUnloggedLosses() (all []rangeOutcome) {
 				case int64(last.deliveryCount) == brokerLimit &&
 					(v.Options.Window == 0 || v.End > last.endedAt.Add(noticeDelay)):
 					// a dead letter may follow
-				case mayBeAtUnknownLimit && allLogs && v.hasGroupMovedPast(account, r):
+				case mayBeAtUnknownLimit && allLogs && (v.hasGroupMovedPast(account, r) || v.wasFetchedInVain(account, &last)):
 					// Without the brokers, the highest count is the limit only if no other log can have the next
 					// delivery.
 					found.assumedLimit = int(last.deliveryCount)

@@ -15,8 +15,9 @@ type fileList struct {
 	stdin io.Reader
 	warn  Warn
 
-	since       time.Time // see FilesSince
-	oldestFirst bool      // the files are of one log, and are read in the order of its rotations
+	since        time.Time // see FilesSince
+	oldestFirst  bool      // the files are of one log, and are read in the order of its rotations
+	byFirstEvent bool      // see InOrderOfTime
 
 	snapshot *Snapshot // nil before the first call of Next
 	unread   []*File
@@ -40,6 +41,9 @@ func (f *fileList) Next() (b Batch, err error) {
 			return b, err
 		}
 		f.unread = withoutRotatedBefore(f.snapshot.Files, f.since)
+		if f.byFirstEvent {
+			sortByFirstEvent(f.unread)
+		}
 		if f.oldestFirst {
 			slices.SortStableFunc(f.unread, func(a, b *File) int {
 				return compareNewestFirst(parseFileName(b.Name), parseFileName(a.Name))

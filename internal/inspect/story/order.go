@@ -251,7 +251,7 @@ func isLastDeliveryAmbiguous(ordered []*lease, last *lease) bool {
 			deliveries[l.deliveryCount+1] < returned[l.deliveryCount]
 
 		final := l.state.Settled() || hasNoRedelivery
-		mayBeLater := l.startedAt > last.startedAt.Add(-micros.FromDuration(MaxSkew))
+		mayBeLater := l.lastCertainTime() > last.lastCertainTime().Add(-micros.FromDuration(MaxSkew))
 		endedDifferently := l.state != last.state || l.endedAtDeliveryLimit() != last.endedAtDeliveryLimit()
 		if final && mayBeLater && endedDifferently {
 			return true
@@ -259,6 +259,14 @@ func isLastDeliveryAmbiguous(ordered []*lease, last *lease) bool {
 	}
 
 	return false
+}
+
+// lastCertainTime returns the latest time at which the member is known to have held the record.
+func (l *lease) lastCertainTime() micros.Time {
+	if l.ackApplied {
+		return l.changedAt
+	}
+	return l.startedAt
 }
 
 // wasGroupReset reports whether the broker has forgotten what it had stored about the record: a count, or that it is

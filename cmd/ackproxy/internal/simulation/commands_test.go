@@ -26,6 +26,8 @@ type query struct {
 	BrokerFlags []string `json:",omitzero"`
 }
 
+func (q query) readsTopic() bool { return slices.Contains(q.BrokerFlags, "--from") }
+
 // verdicts is what report says.
 type verdicts struct {
 	To       time.Time
@@ -70,17 +72,19 @@ func (r listedRange) isCertainLoss() bool { return r.Kind == "lost" && !r.Uncert
 // explanation is what explain says.
 type explanation struct {
 	State        string
-	AssumedLimit int                             `json:"assumed_limit"`
-	DeadLetter   struct{ State, Payload string } `json:"dead_letter"`
+	AssumedLimit int        `json:"assumed_limit"`
+	DeadLetter   deadLetter `json:"dead_letter"`
 }
 
-func runCommand[T any](args ...string) (objects []T) {
+type deadLetter struct{ State, Payload string }
+
+func runCommand[T any](args ...string) (objects []T, err error) {
 	root := &cobra.Command{Use: "ackproxy", SilenceUsage: true, SilenceErrors: true}
 	root.AddCommand(report.New(), explain.New())
 	var stdout, stderr bytes.Buffer
 	exitCode := cli.Execute(root, slices.Concat(args, []string{"-o", "json"}), strings.NewReader(""), &stdout, &stderr)
-	if exitCode != 0 && args[0] != "explain" { // explain fails for a record that the log does not have
-		panic(fmt.Sprint(args, ": ", stderr.String()))
+	if exitCode != 0 {
+		return nil, fmt.Errorf("%v: %s", args, &stderr)
 	}
 
 	for decoder := json.NewDecoder(&stdout); decoder.More(); {
@@ -88,15 +92,22 @@ func runCommand[T any](args ...string) (objects []T) {
 		check(decoder.Decode(&object))
 		objects = append(objects, object)
 	}
-	return objects
+	return objects, nil
 }
 
-func runReport(files []string, q query, start time.Time) *verdicts {
+func runReport(files []string, q query, start time.Time) (*verdicts, error) {
+	if q.readsTopic() {
+		files = nil
+	}
 	args := slices.Concat([]string{"report"}, files, q.BrokerFlags)
 	if q.Since > 0 {
 		args = append(args, "--since", start.Add(q.Since).UTC().Format(time.RFC3339))
 	}
-	v := &runCommand[verdicts](args...)[0]
+	reports, err := runCommand[verdicts](args...)
+	if err != nil {
+		return nil, err
+	}
+	v := &reports[0]
 
 	// A list without records would only cost time. A record in several lists ends up with the last.
 	row := v.row()
@@ -110,18 +121,25 @@ func runReport(files []string, q query, start time.Time) *verdicts {
 		{kind: "unknown", hasRecords: row.Balance.Unknown > 0},
 		{kind: "lost", hasRecords: hasLosses},
 	} {
-		if list.hasRecords {
-			v.Lists = append(v.Lists, runCommand[listedRange](append(args, "--records", list.kind)...)...)
+		if !list.hasRecords {
+			continue
 		}
+		listed, err := runCommand[listedRange](append(args, "--records", list.kind)...)
+		if err != nil {
+			return nil, err
+		}
+		v.Lists = append(v.Lists, listed...)
 	}
-	return v
+	return v, nil
 }
 
-func runExplain(files []string, id recordID) (e explanation) {
-	for _, e = range runCommand[explanation](slices.Concat([]string{"explain", id.String()}, files)...) {
-		break
+// runExplain returns no state if the logs do not have the record.
+func runExplain(files []string, id recordID) explanation {
+	stories, err := runCommand[explanation](slices.Concat([]string{"explain", id.String()}, files)...)
+	if err != nil {
+		return explanation{}
 	}
-	return e
+	return stories[0]
 }
 
 func (v *verdicts) row() topicRow {

@@ -1,6 +1,11 @@
 package simulation
 
-import "time"
+import (
+	"bytes"
+	"encoding/json"
+	"slices"
+	"time"
+)
 
 // This file has all cases in which the judge does not demand the truth, each because no reader can know it.
 
@@ -29,6 +34,48 @@ func (j *judge) mayBeInGap(r *record) bool {
 
 // mayKeepOldEnding reports whether a record that had an ending before a reset may still have it in the log. No event
 // shows a reset. So if a fault on the path hides all deliveries after it, the record seems untouched.
-func (j *judge) mayKeepOldEnding(r *record, hadEnding bool) bool {
-	return hadEnding && j.hasStepDuring(r.ReplayedAt-time.Second, r.ReplayedAt+2*time.Second, pathFaults...)
+func (j *judge) mayKeepOldEnding(id recordID, r *record, hadEnding bool) bool {
+	if !hadEnding || !j.hasStepDuring(r.ReplayedAt-time.Second, r.ChangedAt+logDelay, pathFaults...) {
+		return false
+	}
+	topicLacksEvents := j.query.readsTopic() && j.hasStepDuring(r.ReplayedAt, j.At, stepWipe)
+	return topicLacksEvents || j.lastLoggedDelivery(id) < r.ReplayedAt-time.Second
+}
+
+// lastLoggedDelivery returns the time of the last share.acquire event with a record.
+func (j *judge) lastLoggedDelivery(id recordID) time.Duration {
+	if j.loggedDeliveries != nil {
+		return j.loggedDeliveries[id]
+	}
+
+	j.loggedDeliveries = map[recordID]time.Duration{}
+	for _, file := range j.files {
+		for line := range bytes.Lines(readFile(file)) {
+			var e struct {
+				Time   struct{ Event time.Time }
+				Target struct{ Partition int }
+				Lease  struct{ Ranges []struct{ First, Last int64 } }
+			}
+			if !bytes.Contains(line, []byte(`"type":"share.acquire"`)) {
+				continue
+			}
+
+			check(json.Unmarshal(line, &e))
+			for _, r := range e.Lease.Ranges {
+				for offset := r.First; offset <= r.Last; offset++ {
+					delivered := recordID{Partition: e.Target.Partition, Offset: offset}
+					j.loggedDeliveries[delivered] = max(j.loggedDeliveries[delivered], e.Time.Event.Sub(j.Start))
+				}
+			}
+		}
+	}
+	return j.loggedDeliveries[id]
+}
+
+// hasKillSince says that a run of report must not be judged if it has read the proxies' own files. A simulated kill
+// changes these for a moment, unlike a real one.
+func (t *truth) hasKillSince(at time.Duration) bool {
+	return slices.ContainsFunc(t.Steps, func(s step) bool {
+		return (s.Kind == stepKill || s.Kind == stepWipe) && s.From >= at-time.Second
+	})
 }

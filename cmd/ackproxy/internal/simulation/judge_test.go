@@ -34,9 +34,11 @@ type judge struct {
 	files      []string
 	listed     map[recordID]listedRange
 	violations []violation
+
+	loggedDeliveries map[recordID]time.Duration // see lastLoggedDelivery
 }
 
-// judgeLook returns one violation of each class. files are the logs that report has read, unless it had the brokers.
+// judgeLook returns one violation of each class. files are the logs of the proxies.
 func judgeLook(l *look, files []string, scratchDir string) []violation {
 	j := &judge{truth: l.Truth, verdicts: l.Verdicts, query: l.Query, files: files, listed: l.Verdicts.listedRecords()}
 	j.checkCertainLosses()
@@ -72,7 +74,8 @@ func (j *judge) isOld(r *record) bool { return r.ChangedAt < j.query.At-logDelay
 // checkCertainLosses: a record that is called lost for certain is lost.
 func (j *judge) checkCertainLosses() {
 	for id, r := range j.allRecords() {
-		if listed := j.listed[id]; listed.isCertainLoss() && j.isOld(r) && !r.isLost() && !j.mayKeepOldEnding(r, r.WasArchived) {
+		listed := j.listed[id]
+		if listed.isCertainLoss() && j.isOld(r) && !r.isLost() && !j.mayKeepOldEnding(id, r, r.WasArchived) {
 			j.flagRecord("A: false loss by "+listed.Cause, id, r)
 		}
 	}
@@ -87,7 +90,7 @@ func (j *judge) checkCounts() {
 			continue
 		}
 		wasJustAccepted := r.WasAccepted && !j.isOld(r)
-		if r.State == stateAccepted || wasJustAccepted || j.mayKeepOldEnding(r, r.WasAccepted) {
+		if r.State == stateAccepted || wasJustAccepted || j.mayKeepOldEnding(id, r, r.WasAccepted) {
 			mayBeAccepted++
 		}
 		if r.HasFullLetter || listed.Kind == "spooled" || !j.isOld(r) {
@@ -139,7 +142,8 @@ func (j *judge) checkExplainAgrees() {
 		isExplained[kind] = true
 
 		e := runExplain(j.files, id)
-		hasBareLetter := e.State == "dead_lettered" && e.DeadLetter.Payload == "unavailable"
+		// A spool still looks for the payload.
+		hasBareLetter := e.State == "dead_lettered" && e.DeadLetter == deadLetter{State: "produced", Payload: "unavailable"}
 		saysLost := e.State == "rejected" || e.State == "archived" || hasBareLetter
 		saysKept := e.State == "accepted" || (e.State == "dead_lettered" && !hasBareLetter)
 		isInDoubt := listed.Kind == "unknown" || listed.Kind == "unseen"
@@ -148,8 +152,8 @@ func (j *judge) checkExplainAgrees() {
 		case saysLost && listed.Kind != "lost", saysKept && (listed.Kind == "lost" || isInDoubt),
 			!saysLost && listed.isCertainLoss():
 			j.flagRecord(fmt.Sprintf("B: explain says %s, report %s %s", e.State, listed.Kind, listed.Cause), id, r)
-		case saysLost && e.AssumedLimit == 0 && !r.isLost() && !j.mayKeepOldEnding(r, r.WasArchived),
-			e.State == "accepted" && r.State != stateAccepted && !j.mayKeepOldEnding(r, r.WasAccepted):
+		case saysLost && e.AssumedLimit == 0 && !r.isLost() && !j.mayKeepOldEnding(id, r, r.WasArchived),
+			e.State == "accepted" && r.State != stateAccepted && !j.mayKeepOldEnding(id, r, r.WasAccepted):
 			j.flagRecord("A: explain says "+e.State, id, r)
 		}
 	}
@@ -168,7 +172,7 @@ func (j *judge) checkOrderOfFiles(scratchDir string) {
 	}
 	slices.Reverse(parts)
 
-	other := runReport(parts, j.query, j.Start)
+	other := must(runReport(parts, j.query, j.Start))
 	switch {
 	case other.row().Balance != j.row().Balance:
 		j.flag("C: balance", "%+v, or reversed %+v", j.row().Balance, other.row().Balance)

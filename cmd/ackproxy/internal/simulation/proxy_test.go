@@ -4,7 +4,9 @@ package simulation
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
@@ -26,13 +28,29 @@ const (
 func proxyName(site int) string         { return fmt.Sprint("proxy-", site) }
 func (w *world) diskOf(site int) string { return filepath.Join(w.dir, proxyName(site)) }
 
+func auditFilesOn(disk string) []string { return must(filepath.Glob(filepath.Join(disk, "*.jsonl"))) }
+
+// loseDisk removes the state of a dead proxy. If its log is moved away too, as a collector would keep it, then the next
+// run cannot report the kill.
+func (w *world) loseDisk(site int, movesLog bool) {
+	disk := w.diskOf(site)
+	check(os.RemoveAll(filepath.Join(disk, "state")))
+	if movesLog {
+		collected := fmt.Sprintf("collected-%d.jsonl", w.now().Milliseconds())
+		err := os.Rename(filepath.Join(disk, auditFile), filepath.Join(disk, collected))
+		if !errors.Is(err, fs.ErrNotExist) { // another step may have moved it
+			check(err)
+		}
+	}
+}
+
 // auditFiles returns the files that the proxies write, or nil while a killed proxy may still write to one.
 func (w *world) auditFiles() (files []string) {
 	for i := range w.proxies {
 		if _, err := os.Stat(w.diskOf(1+i) + killedSuffix); err == nil {
 			return nil
 		}
-		files = append(files, filepath.Join(w.diskOf(1+i), auditFile))
+		files = append(files, auditFilesOn(w.diskOf(1+i))...)
 	}
 	return files
 }
@@ -41,12 +59,15 @@ func (w *world) auditFiles() (files []string) {
 func (w *world) copyAuditFiles(dir string) (files []string) {
 	check(os.MkdirAll(dir, 0o700))
 	for i := range w.proxies {
-		text, err := os.ReadFile(filepath.Join(w.diskOf(1+i)+killedSuffix, auditFile))
-		if err != nil {
-			text = must(os.ReadFile(filepath.Join(w.diskOf(1+i), auditFile)))
+		originals := auditFilesOn(w.diskOf(1+i) + killedSuffix)
+		if originals == nil {
+			originals = auditFilesOn(w.diskOf(1 + i))
 		}
-		files = append(files, filepath.Join(dir, proxyName(1+i)+".jsonl"))
-		check(os.WriteFile(files[i], text, 0o600))
+		for _, original := range originals {
+			name := filepath.Join(dir, proxyName(1+i)+"-"+filepath.Base(original))
+			check(os.WriteFile(name, must(os.ReadFile(original)), 0o600))
+			files = append(files, name)
+		}
 	}
 	return files
 }

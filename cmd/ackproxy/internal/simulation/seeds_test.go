@@ -102,7 +102,9 @@ type run struct {
 
 func (r *run) playAndJudge() {
 	fmt.Printf("%+v\n", r.plan.setup)
-	r.sleepUntil(warmUp)
+	for r.sleepUntil(warmUp / 3); r.now() < warmUp; time.Sleep(between(r.random, 0, 4*time.Second)) {
+		r.look("logs", r.copyAuditFiles(filepath.Join(r.dir, "copies")), query{}, false) // short logs cost little
+	}
 	for r.unfinishedSteps.Load() > 0 {
 		time.Sleep(between(r.random, 20*time.Second, 100*time.Second))
 		r.lookInEachWay(false)
@@ -134,15 +136,13 @@ func (r *run) lookInEachWay(isFinal bool) {
 	r.look("logs", copies, query{Since: r.drawSince()}, isFinal)
 
 	broker := brokerAddress(operatorSite, 0).String()
-	q := query{BrokerFlags: []string{"--upstream", broker}}
-	if !isFinal && r.random.IntN(3) == 0 {
-		q.Since = r.drawSince()
-	}
-	if files := r.auditFiles(); files != nil {
-		r.look("brokers", files, q, isFinal)
+	for _, since := range []time.Duration{0, r.drawSince()} {
+		if files := r.auditFiles(); files != nil && (isFinal || r.random.IntN(3) > 0) {
+			r.look("brokers", files, query{Since: since, BrokerFlags: []string{"--upstream", broker}}, isFinal)
+		}
 	}
 	if isFinal && r.plan.HasAuditTopic {
-		r.look("topic", nil, query{BrokerFlags: []string{"--from", "kafka://" + broker + "/" + auditTopic}}, isFinal)
+		r.look("topic", copies, query{BrokerFlags: []string{"--from", "kafka://" + broker + "/" + auditTopic}}, isFinal)
 	}
 }
 
@@ -160,8 +160,13 @@ func (r *run) drawSince() time.Duration {
 
 func (r *run) look(source string, files []string, q query, isFinal bool) {
 	q.At = r.now()
-	l := &look{Query: q, Verdicts: runReport(files, q, r.start), Truth: r.truth()}
+	v, err := runReport(files, q, r.start)
+	l := &look{Query: q, Verdicts: v, Truth: r.truth()}
 	l.Truth.IsFinal = isFinal
+	if source == "brokers" && l.Truth.hasKillSince(q.At) {
+		return
+	}
+	check(err)
 
 	name := fmt.Sprintf("%d-at-%.0f-since-%.0f-%s", r.plan.Seed, q.At.Seconds(), q.Since.Seconds(), source)
 	for _, v := range judgeLook(l, files, r.dir) {

@@ -6,8 +6,6 @@ import (
 	"context"
 	"errors"
 	"net/netip"
-	"os"
-	"path/filepath"
 	"slices"
 	"sync"
 	"time"
@@ -15,6 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
+
+const maxTriggerWait = 150 * time.Second
 
 // triggers wakes the steps that wait for an event.
 type triggers struct {
@@ -43,7 +43,7 @@ func (t *triggers) await(event trigger) {
 
 	select {
 	case <-fired:
-	case <-time.After(75 * time.Second):
+	case <-time.After(maxTriggerWait + 5*time.Second):
 	}
 }
 
@@ -107,18 +107,33 @@ func (w *world) targetsOf(s step) (t targets) {
 func (w *world) inject(s step) {
 	t := w.targetsOf(s)
 	waitForEnd := func() { w.sleepUntil(s.end()) }
-	toBrokers := func(r route) bool {
-		isToBroker := s.Broker == all || r.to == brokerAddress(operatorSite, s.Broker).Addr()
-		return isToBroker && slices.Contains(t.proxyHosts, r.from)
+	isToBroker := func(r route) bool {
+		for node := range w.plan.Brokers {
+			if r.to == brokerAddress(operatorSite, node).Addr() && (s.Broker == all || s.Broker == node) {
+				return true
+			}
+		}
+		return false
 	}
+	toBrokers := func(r route) bool { return isToBroker(r) && slices.Contains(t.proxyHosts, r.from) }
 
 	switch s.Kind {
 	case stepBurst:
 		for i := range int(s.Share * 60 * float64(w.plan.Rate)) {
 			w.produceOne(i % w.plan.Partitions)
 		}
+	case stepIdle:
+		waitForEnd()
+		w.triggers.fire(onIdleEnd)
 	case stepOutage:
 		defer w.network.block(toBrokers, s.IsSilent)()
+		w.triggers.fire(onOutage)
+		waitForEnd()
+	case stepReboot:
+		for _, partition := range w.broker.partitionsLedBy(s.Broker) {
+			w.broker.forgetLocks(partition)
+		}
+		defer w.network.block(func(r route) bool { return isToBroker(r) && r.from != siteHost(operatorSite) }, false)()
 		waitForEnd()
 	case stepCut:
 		routes := toBrokers
@@ -130,10 +145,8 @@ func (w *world) inject(s step) {
 			time.Sleep(time.Second + s.Length%(5*time.Second))
 		}
 	case stepLeader:
-		for partition := range int32(w.plan.Partitions) {
-			if w.plan.Brokers > 1 && (s.Broker == all || w.broker.LeaderFor(topic, partition) == int32(s.Broker)) {
-				w.broker.moveLeader(partition)
-			}
+		for _, partition := range w.broker.partitionsLedBy(s.Broker) {
+			w.broker.moveLeader(partition)
 		}
 	case stepLeave, stepCrash:
 		keepDown(t.pods, s.Kind == stepCrash, waitForEnd)
@@ -142,13 +155,16 @@ func (w *world) inject(s step) {
 	case stepWipe:
 		keepDown(t.proxies, true, func() {
 			for _, site := range t.sites {
-				check(os.RemoveAll(filepath.Join(w.diskOf(site), "state")))
+				w.loseDisk(site, s.IsSilent)
 			}
 			waitForEnd()
 		})
 	case stepReset:
 		keepDown(t.pods, false, func() {
 			waitForEnd()
+			if w.plan.HasSidecars { // the readers rightly doubt the order of two proxies' events that are closer
+				time.Sleep(5 * time.Second)
+			}
 			w.resetGroup(s.Share)
 			w.triggers.fire(onReset)
 		})

@@ -139,6 +139,7 @@ const (
 	stepOutage   stepKind = "outage"   // proxies cannot reach brokers
 	stepCut      stepKind = "cut"      // connections are reset, every few seconds
 	stepLeader   stepKind = "leader"   // partitions get another leader, which does not know their locks
+	stepReboot   stepKind = "reboot"   // brokers are down for a while, and forget their locks
 	stepSlow     stepKind = "slow"     // members need far longer, but less than the lock
 	stepHang     stepKind = "hang"     // members need longer than the lock for each batch
 	stepStuck    stepKind = "stuck"    // members do nothing until the step ends
@@ -149,7 +150,7 @@ const (
 var (
 	calmSteps = []stepKind{stepIdle, stepBurst}
 	// pathFaults can keep an event from a log, or a response from a proxy. A pod that dies takes its connections along.
-	pathFaults = []stepKind{stepCrash, stepRestart, stepKill, stepWipe, stepOutage, stepCut}
+	pathFaults = []stepKind{stepCrash, stepRestart, stepKill, stepWipe, stepOutage, stepReboot, stepCut}
 )
 
 // trigger is an event for which a step waits.
@@ -159,7 +160,10 @@ const (
 	onLastDelivery trigger = "last-delivery" // a member holds a record for the last time
 	onAck          trigger = "ack"           // the broker has an acknowledgement, and has not responded yet
 	onReset        trigger = "reset"         // the group's offsets were just reset
+	onReplay       trigger = "replay"        // a settled record is delivered again
 	onJoin         trigger = "join"          // a pod is about to start
+	onIdleEnd      trigger = "idle-end"      // records are about to arrive again
+	onOutage       trigger = "outage"        // brokers have just become unreachable
 )
 
 // all stands for every pod, thread or broker.
@@ -174,7 +178,7 @@ type step struct {
 
 	Pod, Thread, Broker int     // a step of a proxy concerns the proxy of Pod
 	Share               float64 // how severe it is, from 0.1 to 1
-	IsSilent            bool    // an outage drops packets; only one end notices a cut
+	IsSilent            bool    // an outage drops packets; only one end notices a cut; no run reports a wipe
 	IsAtClients         bool    // the cut is between pod and proxy
 }
 

@@ -244,7 +244,8 @@ func (o *options) readInput(cmd *cobra.Command, a *analysis) error {
 	if err != nil {
 		return err
 	}
-	return a.readAndCloseSource(cmd, src)
+	// An acknowledgement of many ranges does not name all their deliveries, so these must be read first.
+	return a.readAndCloseSource(cmd, source.InOrderOfTime(src))
 }
 
 // readAndCloseSource reads a source to its end, and closes it.
@@ -291,6 +292,7 @@ func (o *options) findLogEndTime(
 			return nil, end, cli.Failed(err)
 		}
 		copied = spool
+		src = source.InOrderOfTime(src)
 	} else {
 		src = source.FilesSince(o.in.Files, nil, source.EndOfLog, func(string) {}) // the second pass gives the warnings
 		defer src.Close()

@@ -94,6 +94,7 @@ func (o *options) describeGaps(report *findings.Report, brokersNote string) (gap
 		if kind == ledger.OutcomeLost {
 			addGap(t.Balance.Unseen, "The log has no delivery of %s. See --records unseen.")
 			addGap(t.Spooled, "The dead letters of %s are not known to have left a spool. See --records spooled.")
+			addGap(t.MaybeArchived, "The delivery limit is not known, and may have been reached by %s. See --upstream.")
 			gaps = append(gaps, t.UnlistedSkips...)
 		}
 	}
