@@ -1,6 +1,6 @@
-// Package embedded starts the brokers that run inside a command. They are franz-go's kfake, patched in two ways on
-// which pauses, rates and member removals rely. As on Kafka, a fetch for no records delivers none, and a member that
-// leaves its group keeps its records.
+// Package embedded starts the brokers that run inside a command. They are franz-go's kfake, patched in three ways. As
+// on Kafka, a fetch for no records delivers none, and a member that leaves its group keeps its records: pauses, rates
+// and member removals rely on that. And a fetch always reports the errors of its acknowledgements.
 package embedded
 
 import (
@@ -29,6 +29,9 @@ func NewCluster(options ...kfake.Opt) (*kfake.Cluster, error) {
 		fetch := r.(*kmsg.ShareFetchRequest)
 		fetch.MemberID = aliasMemberIDForSessions(fetch.MemberID)
 		all.turnZeroRecordFetchIntoRenewal(cluster.CurrentNode(), fetch)
+		if hasAcknowledgements(fetch) { // kfake forgets their errors if the fetch waits for records
+			fetch.MaxWaitMillis = 0
+		}
 		return nil, nil, false
 	})
 
@@ -38,6 +41,17 @@ func NewCluster(options ...kfake.Opt) (*kfake.Cluster, error) {
 		return nil, nil, false
 	})
 	return cluster, nil
+}
+
+func hasAcknowledgements(fetch *kmsg.ShareFetchRequest) bool {
+	for _, t := range fetch.Topics {
+		for _, p := range t.Partitions {
+			if len(p.AcknowledgementBatches) > 0 {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // aliasMemberIDForSessions returns another id for the sessions of a member. kfake ends the sessions and locks that have

@@ -3,7 +3,9 @@ package embedded
 import (
 	"fmt"
 	"testing"
+	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -16,6 +18,7 @@ type member struct {
 	*testing.T
 	broker *kgo.Broker
 	topic  [16]byte
+	id     string
 	epoch  int32
 }
 
@@ -41,13 +44,20 @@ func newMember(t *testing.T, version int16) *member {
 	if err := client.ProduceSync(t.Context(), &kgo.Record{}, &kgo.Record{}, &kgo.Record{}).FirstErr(); err != nil {
 		t.Fatal(err)
 	}
-	return &member{T: t, broker: client.SeedBrokers()[0], topic: cluster.TopicInfo("orders").TopicID}
+	return &member{T: t, broker: client.SeedBrokers()[0], topic: cluster.TopicInfo("orders").TopicID, id: "m"}
 }
 
 // fetch fails unless it gets so many records, and no error.
 func (m *member) fetch(want int64, fetch kmsg.ShareFetchRequest) {
 	m.Helper()
-	fetch.GroupID, fetch.MemberID, fetch.ShareSessionEpoch = new("g"), new("m"), m.epoch
+	if got, code := m.tryFetch(fetch); got != want || code != 0 {
+		m.Fatalf("fetch %d: %d records and the error %d, want %d and none", m.epoch, got, code, want)
+	}
+}
+
+func (m *member) tryFetch(fetch kmsg.ShareFetchRequest) (got int64, code int16) {
+	m.Helper()
+	fetch.GroupID, fetch.MemberID, fetch.ShareSessionEpoch = new("g"), new(m.id), m.epoch
 	m.epoch++
 
 	answer, err := fetch.RequestWith(m.Context(), m.broker)
@@ -55,7 +65,7 @@ func (m *member) fetch(want int64, fetch kmsg.ShareFetchRequest) {
 		m.Fatal(err)
 	}
 
-	got, code := int64(0), answer.ErrorCode
+	code = answer.ErrorCode
 	for _, t := range answer.Topics {
 		for _, p := range t.Partitions {
 			code |= p.ErrorCode | p.AcknowledgeErrorCode
@@ -65,9 +75,7 @@ func (m *member) fetch(want int64, fetch kmsg.ShareFetchRequest) {
 		}
 	}
 
-	if got != want || code != 0 {
-		m.Fatalf("fetch %d: %d records and the error %d, want %d and none", m.epoch, got, code, want)
-	}
+	return got, code
 }
 
 func (m *member) naming(
@@ -125,4 +133,37 @@ func TestMemberThatLeavesKeepsItsRecords(t *testing.T) {
 		AcknowledgeTypes: []int8{int8(kgo.AckAccept)},
 	}
 	m.fetch(0, kmsg.ShareFetchRequest{MaxRecords: 3, Topics: m.naming(accept)})
+}
+
+func TestLateAcceptInAWaitingFetchIsRefused(t *testing.T) {
+	late := newMember(t, 2)
+	holder := &member{T: t, broker: late.broker, topic: late.topic, id: "holder"}
+	all := func(kind kgo.AckStatus) []kmsg.ShareFetchRequestTopic {
+		return late.naming(kmsg.ShareFetchRequestTopicPartitionAcknowledgementBatch{
+			LastOffset:       2,
+			AcknowledgeTypes: []int8{int8(kind)},
+		})
+	}
+
+	late.fetch(3, kmsg.ShareFetchRequest{MaxRecords: 3, Topics: late.naming()})
+	late.fetch(0, kmsg.ShareFetchRequest{Topics: all(kgo.AckRelease)}) // as if the locks had expired
+	holder.fetch(3, kmsg.ShareFetchRequest{MaxRecords: 3, Topics: holder.naming()})
+
+	accept := kmsg.ShareFetchRequest{MaxRecords: 3, MaxWaitMillis: 500, Topics: all(kgo.AckAccept)}
+	if _, code := late.tryFetch(accept); code != kerr.InvalidRecordState.Code {
+		t.Errorf("got the error %d for the late Accept, want %d", code, kerr.InvalidRecordState.Code)
+	}
+	holder.fetch(0, accept)
+}
+
+func TestFetchWithoutAcknowledgementsWaitsForRecords(t *testing.T) {
+	m := newMember(t, 2)
+	m.fetch(3, kmsg.ShareFetchRequest{MaxRecords: 3, Topics: m.naming()})
+
+	const maxWait = 100 * time.Millisecond
+	startedAt := time.Now()
+	m.fetch(0, kmsg.ShareFetchRequest{MaxRecords: 3, MaxWaitMillis: int32(maxWait.Milliseconds()), Topics: m.naming()})
+	if waited := time.Since(startedAt); waited < maxWait {
+		t.Errorf("the fetch returned after %v, want at least %v", waited, maxWait)
+	}
 }
