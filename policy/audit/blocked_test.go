@@ -13,6 +13,7 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -92,6 +93,31 @@ func TestBlockedSinkDelaysNoOther(t *testing.T) {
 		t.Errorf("the slow sink has %d lines and the other %d, want identical lines",
 			len(slow.lines()), len(good.lines()))
 	}
+}
+
+func TestSinkIsStalledOnlyWhileItTakesNothing(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		blocked := newValve(t)
+		a := opened(t, Config{Sinks: []Sink{{Type: Writer, W: blocked}}})
+		expect := func(after time.Duration, when string, want bool) {
+			time.Sleep(after)
+			synctest.Wait()
+			if got := a.Stalled(); got != want {
+				t.Errorf("%s: got stalled=%v, want %v", when, got, want)
+			}
+		}
+
+		acknowledge(t, a, 0, 5)
+		expect(time.Second, "after a moment", false)
+		expect(5*time.Second, "after some seconds", true)
+		blocked.open()
+		expect(0, "after the recovery", false)
+		expect(time.Minute, "while it is idle", false)
+		acknowledge(t, a, 5, 6)
+		expect(0, "after the idle time", false)
+		stop(t, a)
+	})
 }
 
 // While the only sink blocks, the metrics go on, and lines wait with their verdicts for as long as the journal has

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"math"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -40,11 +41,14 @@ type Cursor struct {
 	intake sinkInbox
 	wake   chan struct{} // one token
 
+	createdAt time.Time
+
 	// These are written with mu, and may be read without it.
 	waitingEvents atomic.Uint64
 	backlogBytes  atomic.Int64
 	memoryBytes   atomic.Int64
 	failing       atomic.Bool
+	waitingSince  atomic.Int64 // health.lastProgressAt as the time since createdAt, or notWaiting
 
 	// mu guards the rest. The sequencer adds lines and persists them; the sink's goroutine removes them. Neither calls
 	// the sink while it holds mu.
@@ -64,7 +68,8 @@ type Cursor struct {
 func newCursor(s *Stream, index int, cfg CursorConfig) *Cursor {
 	c := &Cursor{stream: s, index: index, cfg: cfg, intake: sinkInbox{sink: cfg.Name}, wake: make(chan struct{}, 1)}
 	c.intake.quota.Limit = c.capacityBytes()
-	c.health.lastProgressAt = time.Now()
+	c.createdAt = time.Now()
+	c.health.lastProgressAt = c.createdAt
 
 	if cfg.Backlog != nil {
 		// The lines of earlier runs return their capacity piece by piece, like the lines of this run.
@@ -175,6 +180,27 @@ func (c *Cursor) Stalled(timeout time.Duration) bool {
 	return c.waitingBytes > 0 && (c.health.err != nil || time.Since(c.health.lastProgressAt) > timeout)
 }
 
+const notWaiting = math.MinInt64
+
+// WaitTime returns for how long lines have waited without the sink taking any. Any goroutine may call it. Unlike
+// Stalled, it also returns while the disk of the backlog hangs.
+func (c *Cursor) WaitTime() time.Duration {
+	since := c.waitingSince.Load()
+	if since == notWaiting {
+		return 0
+	}
+	return time.Since(c.createdAt) - time.Duration(since)
+}
+
+// publishWaitTime updates WaitTime. The caller holds c.mu.
+func (c *Cursor) publishWaitTime() {
+	if c.waitingBytes == 0 {
+		c.waitingSince.Store(notWaiting)
+		return
+	}
+	c.waitingSince.Store(int64(c.health.lastProgressAt.Sub(c.createdAt)))
+}
+
 // Advance says that the sink has the first n bytes of what Peek has returned. They must be whole lines.
 func (c *Cursor) Advance(n int) {
 	c.mu.Lock()
@@ -185,6 +211,7 @@ func (c *Cursor) Advance(n int) {
 
 	c.discardOldestBytes(int64(n))
 	c.health.recordSuccess()
+	c.publishWaitTime()
 	if c.waitingBytes == 0 {
 		c.health.failure = nil
 	}
@@ -296,6 +323,7 @@ func (c *Cursor) updateSizeGauges() {
 		backlog -= c.memoryBytes.Load()
 	}
 	c.backlogBytes.Store(backlog)
+	c.publishWaitTime()
 	c.cfg.BacklogBytes.Set(float64(backlog))
 	if c.waitingBytes == 0 { // an idle sequencer does not return the capacity
 		c.cfg.Fill.Set(0)
