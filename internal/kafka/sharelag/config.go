@@ -3,14 +3,11 @@ package sharelag
 import (
 	"cmp"
 	"context"
-	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"strconv"
 	"strings"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -57,7 +54,7 @@ func GroupConfigs(ctx context.Context, client *kgo.Client, groups ...string) map
 			continue
 		}
 		if ofBroker == nil {
-			ofBroker, _ = describeAnyBrokerConfig(ctx, client, brokerPrefix+Window, brokerPrefix+DeliveryLimit)
+			ofBroker = describeAnyBrokerConfig(ctx, client, brokerPrefix+Window, brokerPrefix+DeliveryLimit)
 		}
 		c[Window] = ofBroker[brokerPrefix+Window]
 		c[DeliveryLimit] = cmp.Or(c[DeliveryLimit], ofBroker[brokerPrefix+DeliveryLimit])
@@ -110,47 +107,17 @@ func describeResourceConfigs(
 	return all
 }
 
-// describeAnyBrokerConfig returns settings of one broker, which are empty without DescribeConfigs on the cluster, and
-// the number of brokers.
-func describeAnyBrokerConfig(ctx context.Context, client *kgo.Client, keys ...string) (c Config, brokers int) {
+// describeAnyBrokerConfig returns settings of one broker, which are empty without DescribeConfigs on the cluster.
+func describeAnyBrokerConfig(ctx context.Context, client *kgo.Client, keys ...string) Config {
 	request := kmsg.NewPtrMetadataRequest()
 	request.Topics = []kmsg.MetadataRequestTopic{} // nil would ask for all
 	response, err := request.RequestWith(ctx, client)
 	if err != nil || len(response.Brokers) == 0 {
-		return Config{}, 0
+		return Config{}
 	}
 
 	id := strconv.Itoa(int(response.Brokers[0].NodeID))
-	c = describeResourceConfigs(ctx, client, kmsg.ConfigResourceTypeBroker, []string{id}, keys...)[id]
-	if c == nil {
-		c = Config{}
-	}
-	return c, len(response.Brokers)
-}
-
-// explainMissingStateTopic says why the topic for the state of share groups does not exist, or returns "" if it does or
-// that is unknown.
-func explainMissingStateTopic(ctx context.Context, client *kgo.Client) string {
-	const replicas = "share.coordinator.state.topic.replication.factor"
-	request := kmsg.NewPtrMetadataRequest()
-	request.Topics = []kmsg.MetadataRequestTopic{{Topic: kmsg.StringPtr(stateTopic)}}
-
-	response, err := request.RequestWith(ctx, client)
-	if err != nil || len(response.Topics) != 1 {
-		return ""
-	}
-	if !errors.Is(kerr.ErrorForCode(response.Topics[0].ErrorCode), kerr.UnknownTopicOrPartition) {
-		return ""
-	}
-
-	c, brokers := describeAnyBrokerConfig(ctx, client, replicas)
-	switch needed := c.Number(replicas); {
-	case needed > int64(brokers):
-		return fmt.Sprintf("%s does not exist: it needs %d brokers (%s), and the cluster has %d",
-			stateTopic, needed, replicas, brokers)
-	case needed == 0 && brokers < 3:
-		return fmt.Sprintf("%s does not exist: it needs 3 brokers unless %s is lower, and the cluster has %d",
-			stateTopic, replicas, brokers)
-	}
-	return "" // a new cluster is still creating it
+	c := Config{}
+	maps.Copy(c, describeResourceConfigs(ctx, client, kmsg.ConfigResourceTypeBroker, []string{id}, keys...)[id])
+	return c
 }

@@ -1,0 +1,80 @@
+package validate
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
+	"github.com/ackproxy/ackproxy/internal/kafka/kafkaclient"
+	"github.com/ackproxy/ackproxy/internal/kafka/sharelag"
+)
+
+const stateTopicSubject = "state topic __share_group_state"
+
+// checkStateTopic checks that the brokers of the share groups have their state topic, or can create it. It returns no
+// report if all is well.
+func checkStateTopic(ctx context.Context, client *kgo.Client) []readerReport {
+	const remedy = " (add brokers, or set share.coordinator.state.topic.replication.factor and " +
+		"share.coordinator.state.topic.min.isr to at most their number)"
+
+	topic := sharelag.DescribeStateTopic(ctx, client)
+	switch {
+	case topic.CannotBeCreated():
+		problem := "no share consumer gets a partition, because the topic does not exist: " + topic.DescribeNeed()
+		return []readerReport{newReaderReport(stateTopicSubject, errors.New(problem+remedy))}
+	case topic.Err == nil:
+		return nil
+	case topic.Brokers == 0:
+		return stateTopicNotChecked(topic.Err.Error())
+	case !topic.MayLackBrokers():
+		return nil
+	}
+
+	cause := topic.Err.Error()
+	if errors.Is(topic.Err, kerr.TopicAuthorizationFailed) {
+		cause = "this user may not describe the topic"
+	} else if errors.Is(topic.Err, kerr.ClusterAuthorizationFailed) {
+		cause = "this user may not read the brokers' settings"
+	}
+	return stateTopicNotChecked(cause + ". Share consumers get no partition until the topic exists: " +
+		topic.DescribeNeed())
+}
+
+func stateTopicNotChecked(cause string) []readerReport {
+	r := newReaderReport(stateTopicSubject, nil)
+	r.unchecked = true
+	r.Notes = []string{"not checked: " + cause}
+	return []readerReport{r}
+}
+
+// checkUpstreamStateTopic is checkStateTopic for a proxy. It returns nil if all is well, or if the reports of the
+// brokers already say why they cannot be queried.
+func checkUpstreamStateTopic(ctx context.Context, c config.Config, brokers []brokerReport) *readerReport {
+	hasProblem := slices.ContainsFunc(brokers, func(b brokerReport) bool { return len(b.Problems) > 0 })
+	if hasProblem || len(listedBrokerIDs(brokers)) == 0 {
+		return nil
+	}
+
+	cluster := kafkaclient.Cluster{}.Resolve(c.Upstream.Client())
+	if own := c.UpstreamAccess(); own != nil {
+		cluster = *own
+	}
+
+	isConnected := false
+	reports := connectAndCheck(ctx, stateTopicSubject, cluster,
+		func(ctx context.Context, client *kgo.Client) []readerReport {
+			isConnected = true
+			return checkStateTopic(ctx, client)
+		})
+	if !isConnected { // that says nothing about the topic
+		reports = stateTopicNotChecked(reports[0].Problems[0])
+	}
+	if len(reports) == 0 {
+		return nil
+	}
+	return &reports[0]
+}

@@ -1,0 +1,105 @@
+package validate
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/clitest"
+	"github.com/ackproxy/ackproxy/internal/testkit"
+)
+
+const stateTopic = "__share_group_state"
+
+// shareCluster describes a cluster with an audit topic.
+type shareCluster struct {
+	brokers, replicas         int
+	hasStateTopic             bool
+	hidesTopic, hidesSettings bool
+}
+
+func (c shareCluster) start(t *testing.T) (address string) {
+	topics := []string{"audit", "audit.index", "dlq.orders"}
+	if c.hasStateTopic {
+		topics = append(topics, stateTopic)
+	}
+	cluster := testkit.Broker(t, kfake.NumBrokers(c.brokers), kfake.SeedTopics(1, topics...))
+
+	if c.hidesTopic {
+		cluster.Fault(kfake.Fault{
+			Keys: []kmsg.Key{kmsg.Metadata}, Topic: stateTopic, Err: kerr.TopicAuthorizationFailed, Count: -1,
+		})
+	}
+
+	cluster.ControlKey(int16(kmsg.DescribeConfigs), func(request kmsg.Request) (kmsg.Response, error, bool) {
+		cluster.KeepControl()
+		asked := request.(*kmsg.DescribeConfigsRequest).Resources[0]
+		if asked.ResourceType != kmsg.ConfigResourceTypeBroker {
+			return nil, nil, false
+		}
+
+		resource := kmsg.DescribeConfigsResponseResource{ResourceType: asked.ResourceType, ResourceName: asked.ResourceName}
+		if c.hidesSettings {
+			resource.ErrorCode = kerr.ClusterAuthorizationFailed.Code
+		} else {
+			resource.Configs = []kmsg.DescribeConfigsResponseResourceConfig{
+				{Name: "share.coordinator.state.topic.replication.factor", Value: new(fmt.Sprint(c.replicas))},
+			}
+		}
+		response := request.ResponseKind().(*kmsg.DescribeConfigsResponse)
+		response.Resources = append(response.Resources, resource)
+		return response, nil, true
+	})
+	return cluster.ListenAddrs()[0]
+}
+
+func TestOnlineChecksTheStateTopic(t *testing.T) {
+	for _, c := range []struct {
+		cluster shareCluster
+		status  int
+		want    string // "": the topic is not mentioned
+	}{
+		{shareCluster{brokers: 1, replicas: 3}, 1,
+			"it needs 3 brokers (share.coordinator.state.topic.replication.factor), and the cluster has 1"},
+		{shareCluster{brokers: 3, replicas: 4}, 1, "it needs 4 brokers"},
+		{shareCluster{brokers: 1, replicas: 3, hidesTopic: true}, 0, "not checked: this user may not describe"},
+		{shareCluster{brokers: 2, hidesSettings: true}, 0, "not checked: this user may not read the brokers' settings"},
+		{shareCluster{brokers: 1, replicas: 1}, 0, ""},
+		{shareCluster{brokers: 1, replicas: 1, hidesTopic: true}, 0, ""},
+		{shareCluster{brokers: 1, replicas: 3, hasStateTopic: true}, 0, ""},
+		{shareCluster{brokers: 3, hidesTopic: true, hidesSettings: true}, 0, ""},
+	} {
+		address := c.cluster.start(t)
+		for _, form := range []string{"--bootstrap-server=" + address, "--from=kafka://" + address + "/audit"} {
+			r := clitest.InProcess(t, "validate", "--online", form)
+			if r.Status != c.status || !strings.Contains(r.Out, c.want) || strings.Contains(r.Out, stateTopic) != (c.want != "") {
+				t.Errorf("%+v, %s: got %+v, want status %d and %q", c.cluster, form, r, c.status, c.want)
+			}
+		}
+	}
+}
+
+func TestOnlyTheClusterOfTheGroupsNeedsTheStateTopic(t *testing.T) {
+	groups := shareCluster{brokers: 1, replicas: 1}.start(t)
+	storage := shareCluster{brokers: 1, replicas: 3}.start(t)
+	proxy := clitest.ConfigFile(t, fmt.Sprintf(`
+upstream: {bootstrap: [%s]}
+audit: {sinks: [{type: kafka, topic: audit, cluster: {bootstrap: [%s]}}]}
+policies: [{name: dlq, builtin: dlq, config: {topic: dlq.orders, cluster: {bootstrap: [%[2]s]}}}]`, groups, storage))
+	source := clitest.ConfigFile(t, "bootstrap: ["+groups+"]")
+
+	for _, args := range [][]string{
+		{"--online", "-c", proxy},
+		{"--online", "--from", "kafka://" + storage + "/audit", "--source", source},
+		{"--dial", storage, "--bootstrap-server", storage},
+	} {
+		r := clitest.InProcess(t, append([]string{"validate"}, args...)...)
+		if r.Status != 0 || strings.Contains(r.Out, stateTopic) {
+			t.Errorf("%q: got %+v, want status 0 and no word of the state topic", args, r)
+		}
+	}
+}
