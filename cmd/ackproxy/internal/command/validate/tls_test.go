@@ -98,3 +98,16 @@ func TestValidateOnlineTLS(t *testing.T) {
 		}
 	}
 }
+
+// Commands that read may use the system's CAs instead. A check of the configuration must not.
+func TestAbsentUpstreamCAIsAProblem(t *testing.T) {
+	absent := filepath.Join(t.TempDir(), "ca.crt")
+	file := clitest.ConfigFile(t, "upstream: {tls: {enabled: true, ca: "+absent+"}}\n"+
+		"audit: {sinks: [{type: kafka, topic: audit, cluster: {tls: {}}}]}")
+	for _, more := range [][]string{nil, {"--online", "--from", "kafka:audit"}} {
+		r := clitest.InProcess(t, append([]string{"validate", "-c", file}, more...)...)
+		if r.Status != 2 || !strings.Contains(r.Out, "upstream.tls.ca") {
+			t.Errorf("%q: got %+v, want status 2 and a problem with upstream.tls.ca", more, r)
+		}
+	}
+}
