@@ -38,6 +38,7 @@ type Watch struct {
 	giveUp func(error)
 
 	mu            sync.Mutex
+	clock         runningClock     // all times below are by this clock
 	timer         *time.Timer      // nil until somebody waits
 	brokers       map[string]*wait // by address
 	writes        wait             // for produced records
@@ -55,20 +56,22 @@ type wait struct {
 	lastAttempt time.Time // when one last ended without progress; zero after progress
 }
 
-func (w *wait) isActive() bool { return w.attempts > 0 || time.Since(w.lastAttempt) < maxRetryGap }
+func (w *wait) isActive(now time.Time) bool {
+	return w.attempts > 0 || now.Sub(w.lastAttempt) < maxRetryGap
+}
 
-func (w *wait) begin() {
-	if !w.isActive() {
-		w.since = time.Now()
+func (w *wait) begin(now time.Time) {
+	if !w.isActive(now) {
+		w.since = now
 	}
 	w.attempts++
 }
 
-func (w *wait) end(madeProgress bool) {
+func (w *wait) end(now time.Time, madeProgress bool) {
 	w.attempts--
-	w.lastAttempt = time.Now()
+	w.lastAttempt = now
 	if madeProgress {
-		w.since = time.Now()
+		w.since = now
 		w.lastAttempt = time.Time{}
 	}
 }
@@ -76,7 +79,9 @@ func (w *wait) end(madeProgress bool) {
 // New returns a Watch. It calls warn once for each outage, and giveUp at most once. Neither may use the Watch. The
 // caller must call Stop.
 func New(limits Limits, warn func(string), giveUp func(error)) *Watch {
-	return &Watch{limits: limits, warn: warn, giveUp: giveUp, brokers: map[string]*wait{}}
+	w := &Watch{limits: limits, warn: warn, giveUp: giveUp, brokers: map[string]*wait{}}
+	w.clock = newRunningClock(w.checkInterval())
+	return w
 }
 
 // KeepWaiting makes the Watch only warn. It is for a command that has its own limit, or none.
@@ -111,16 +116,17 @@ func (w *Watch) beginAttempt(address string) {
 	if w.brokers[address] == nil {
 		w.brokers[address] = &wait{}
 	}
-	w.brokers[address].begin()
+	w.brokers[address].begin(w.clock.read())
 	w.startTimer()
 }
 
 func (w *Watch) endAttempt(address string, gotResponse bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.brokers[address].end(gotResponse)
+	now := w.clock.read()
+	w.brokers[address].end(now, gotResponse)
 	if gotResponse {
-		w.lastResponse = time.Now()
+		w.lastResponse = now
 	}
 }
 
@@ -134,11 +140,11 @@ func (w *Watch) startTimer() {
 func (w *Watch) checkInterval() time.Duration { return w.limits.Warn / 30 }
 
 // waitedFor returns for how long a wait has had no progress. The caller holds w.mu.
-func (w *Watch) waitedFor(one *wait) time.Duration {
-	if !one.isActive() {
+func (w *Watch) waitedFor(one *wait, now time.Time) time.Duration {
+	if !one.isActive(now) {
 		return 0
 	}
-	return time.Since(times.Later(one.since, w.throttledTill))
+	return now.Sub(times.Later(one.since, w.throttledTill))
 }
 
 func (w *Watch) check() {
@@ -150,11 +156,12 @@ func (w *Watch) check() {
 
 	// A command may not need a silent broker at all. So only a write, or the silence of all brokers, ends it.
 	subject := "a write to the brokers is unconfirmed"
-	longest := w.waitedFor(&w.writes)
+	now := w.clock.read()
+	longest := w.waitedFor(&w.writes, now)
 	withoutProgress := longest
 	for _, address := range slices.Sorted(maps.Keys(w.brokers)) {
-		waited := w.waitedFor(w.brokers[address])
-		withoutProgress = max(withoutProgress, min(waited, time.Since(w.lastResponse)))
+		waited := w.waitedFor(w.brokers[address], now)
+		withoutProgress = max(withoutProgress, min(waited, now.Sub(w.lastResponse)))
 		if waited > longest || waited >= w.limits.Warn {
 			subject = describeSilence(address)
 			longest = max(longest, waited)

@@ -32,7 +32,7 @@ func trickle(ctx context.Context, w *Watch, address string, interval time.Durati
 
 // redial dials a closed port each second, until ctx ends.
 func redial(ctx context.Context, w *Watch, address string) {
-	dial := w.watchDialer(func(context.Context, string, string) (net.Conn, error) { return nil, io.EOF })
+	dial := w.watchDialer(func(context.Context, string, string) (net.Conn, error) { return nil, io.EOF }, nil)
 	go every(ctx, time.Second, func() { _, _ = dial(ctx, "tcp", address) })
 }
 
@@ -124,4 +124,64 @@ func TestWatch(t *testing.T) {
 			})
 		})
 	}
+}
+
+// suspend lets time pass without the checks of a Watch, as in a process that is stopped.
+func suspend(w *Watch, length time.Duration) {
+	synctest.Wait()
+	w.timer.Stop()
+	time.Sleep(length)
+	w.timer.Reset(0)
+	synctest.Wait()
+}
+
+func TestOnlyRunningTimeCountsAsWaiting(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		warnings := make(chan string, 10)
+		failures := make(chan error, 1)
+		w := New(DefaultLimits, func(text string) { warnings <- text }, func(err error) { failures <- err })
+		defer w.Stop()
+		hooks{watch: w}.OnProduceRecordBuffered(nil)
+		defer w.Await()()
+
+		suspend(w, DefaultLimits.GiveUp+5*time.Second)
+		if len(warnings) > 0 || len(failures) > 0 {
+			t.Fatalf("got %d warnings and %d failures after a suspension, want none", len(warnings), len(failures))
+		}
+
+		time.Sleep(DefaultLimits.GiveUp * 2 / 3)
+		suspend(w, time.Hour)
+		if len(failures) > 0 {
+			t.Fatalf("got %v before the limit, want no failure", <-failures)
+		}
+
+		time.Sleep(DefaultLimits.GiveUp / 3)
+		if len(failures) == 0 {
+			t.Error("got no failure, want one for a write that has waited in several parts")
+		}
+	})
+}
+
+func TestClientCountsOnlyOnDemand(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		warnings := make(chan string, 10)
+		failures := make(chan error, 1)
+		w := New(DefaultLimits, func(text string) { warnings <- text }, func(err error) { failures <- err })
+		defer w.Stop()
+		var demand Demand
+		dial := w.watchDialer(func(context.Context, string, string) (net.Conn, error) { return nil, io.EOF }, &demand)
+		go every(t.Context(), time.Second, func() { _, _ = dial(t.Context(), "tcp", "a:1") })
+
+		demand.Begin()()
+		time.Sleep(time.Hour)
+		if len(warnings) > 0 || len(failures) > 0 {
+			t.Fatalf("got %d warnings and %d failures without demand, want none", len(warnings), len(failures))
+		}
+
+		defer demand.Begin()()
+		time.Sleep(2 * DefaultLimits.GiveUp)
+		if len(failures) == 0 {
+			t.Error("got no failure, want one for a dead broker that is needed")
+		}
+	})
 }

@@ -48,8 +48,13 @@ func brokerWatch(cmd *cobra.Command) (watch *brokerwait.Watch, exists bool) {
 // WatchBrokers returns the options for the Kafka clients of a command that ends by itself. The command then warns if
 // brokers do not respond, and its context ends after minutes without progress.
 func WatchBrokers(cmd *cobra.Command, connection []kgo.Opt) []kgo.Opt {
+	return WatchBrokersOnDemand(cmd, connection, nil)
+}
+
+// WatchBrokersOnDemand is like WatchBrokers, for a client that the command needs only while demand is active.
+func WatchBrokersOnDemand(cmd *cobra.Command, connection []kgo.Opt, demand *brokerwait.Demand) []kgo.Opt {
 	if watch, exists := brokerWatch(cmd); exists {
-		return watch.Options(connection)
+		return watch.OptionsOnDemand(connection, demand)
 	}
 	return connection
 }

@@ -35,6 +35,7 @@ func (o *options) addTimelines(cmd *cobra.Command, brokers *kgo.Client, log *ana
 	times := add()
 	// Only the columns tell for which times to ask.
 	if state := log.external.Brokers; state != nil && state.HasDescribedGroups() && times != nil {
+		defer o.brokerDemand.Begin()()
 		state.AddHistory(cli.ContextOf(cmd), brokers, times, nil)
 		state.AddOthers(cli.ContextOf(cmd), brokers)
 		add()
