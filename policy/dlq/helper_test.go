@@ -39,7 +39,8 @@ type rig struct {
 	read    []kgo.Opt     // options for reading dead letters, such as a login
 	ahead   atomic.Int64  // how far the policy's clock is ahead, in nanoseconds
 
-	probeTimeout time.Duration // 0: the default
+	probeTimeout   time.Duration // 0: the default
+	maxRestoreTime time.Duration // 0: the default
 }
 
 // noticeLog collects the notices of the policy.
@@ -110,13 +111,14 @@ func (r *rig) start(further map[string]any) {
 	}
 
 	r.policy, err = New(r.t.Context(), "dlq", text, Deps{
-		StateDir:     r.state,
-		Notify:       r.notices.add,
-		Log:          new(zerolog.New(&r.log)),
-		Now:          r.now,
-		Deliveries:   true,
-		DeadLettered: r.report,
-		probeTimeout: r.probeTimeout,
+		StateDir:       r.state,
+		Notify:         r.notices.add,
+		Log:            new(zerolog.New(&r.log)),
+		Now:            r.now,
+		Deliveries:     true,
+		DeadLettered:   r.report,
+		probeTimeout:   r.probeTimeout,
+		maxRestoreTime: r.maxRestoreTime,
 	})
 	if err != nil {
 		r.t.Fatal(err)

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
@@ -60,6 +61,9 @@ func TestSpooledDeadLettersGetTheirPayloadBack(t *testing.T) {
 			reported.Add(report.Last - report.First + 1)
 		}
 
+		if !sourceReturns {
+			r.maxRestoreTime = time.Millisecond
+		}
 		r.start(nil)
 
 		testkit.Eventually(t, "a report of each dead letter", func() bool { return reported.Load() == 4 })

@@ -28,7 +28,8 @@ func (w *writeJob) spoolUnproduced(ctx context.Context) {
 
 	w.policy.writeToSpool(ctx, failed)
 	for _, it := range failed {
-		if it.state == statePending && errors.Is(it.err, errSpoolBacklog) && ctx.Err() == nil {
+		topicMayWork := errors.Is(it.err, errSpoolBacklog) || errors.Is(it.err, errAwaitsPayload)
+		if it.state == statePending && topicMayWork && ctx.Err() == nil {
 			w.policy.produceSync(ctx, it)
 		}
 	}

@@ -50,13 +50,14 @@ type deadLetterItem struct {
 	cluster, topic  string // where its dead letter goes; topic is empty if none was made
 	noPayloadReason string // why the dead letter has no payload, or policy.AlreadyDeadLetter
 
-	record           letter.Record // what to produce or to spool; its Topic is empty if there is no destination
-	payloadSource    letter.Payload
-	holdsReservation bool        // freeRecord must end this item's use of reservation
-	reservation      memory.Hold // memory for the record
-	state            itemState
-	err              error // why it was not produced
-	skipSpool        bool  // a spool would not help
+	record             letter.Record // what to produce or to spool; its Topic is empty if there is no destination
+	payloadSource      letter.Payload
+	mayGetPayloadLater bool        // the fetch of its payload has failed, but a later fetch may succeed
+	holdsReservation   bool        // freeRecord must end this item's use of reservation
+	reservation        memory.Hold // memory for the record
+	state              itemState
+	err                error // why it was not produced
+	skipSpool          bool  // a spool would not help
 }
 
 // recordSource is where the dead letters of one partition come from.
@@ -97,6 +98,7 @@ var (
 	errBreakerOpen    = errors.New("the group's breaker is open: it rejects too much")
 	errTooManyOffsets = errors.New("too many offsets in one request")
 	errSpoolBacklog   = errors.New("earlier dead letters for the topic wait in the spool")
+	errAwaitsPayload  = errors.New("the payload cannot be fetched now")
 	errNoRecord       = errors.New("there is no record at the offset")
 	errNoPayload      = errors.New("the payload is not available")
 )
@@ -209,8 +211,12 @@ func (w *writeJob) buildRecordAndReserveMemory(ctx context.Context, it *deadLett
 	}
 
 	w.skipBackoffIfUrgent(ctx, it)
+	switch {
+	case usedReserve:
+	case w.shouldAwaitPayloadInSpool(it):
+		it.err = errAwaitsPayload
 	// it may wait, so its memory is counted first
-	if !usedReserve && (w.hasEarlierItemToSpool(it) || !w.policy.outbox.AwaitBacklog(ctx, &it.record)) {
+	case w.hasEarlierItemToSpool(it) || !w.policy.outbox.AwaitBacklog(ctx, &it.record):
 		it.err = errSpoolBacklog
 	}
 
@@ -223,6 +229,12 @@ func (w *writeJob) buildRecordAndReserveMemory(ctx context.Context, it *deadLett
 	case it.err != nil && w.policy.shouldSpool(it, w.group):
 		w.toSpool = append(w.toSpool, it)
 	}
+}
+
+// shouldAwaitPayloadInSpool reports whether a dead letter goes to the spool although its topic may work, because the
+// spool repeats the fetch of its payload.
+func (w *writeJob) shouldAwaitPayloadInSpool(it *deadLetterItem) bool {
+	return it.mayGetPayloadLater && w.policy.shouldSpool(it, w.group) && w.policy.outbox.CanAwaitPayload(&it.record)
 }
 
 // hasEarlierItemToSpool reports whether an earlier item for the same topic is on its way to the spool.
@@ -283,6 +295,7 @@ func (w *writeJob) buildRecord(ctx context.Context, it *deadLetterItem, src *rec
 		return false
 	}
 
+	it.mayGetPayloadLater = retriableErr != nil
 	return w.policy.config.setItemRecordOrReason(it, deadLetter, isRecord)
 }
 
