@@ -278,17 +278,26 @@ func (b *verdictBuilder) reasonAgainstRelease(deliveryCount int16) string {
 	case deliveryCount < policy.MinDeliveryLimit:
 		return ""
 	case b.policy.options.DeadLetters && b.deliveryLimit().Source == policy.LimitAssumed:
-		group := string(b.request.GroupID)
-		b.policy.warnRateLimited(group,
-			"group %q: rules release only first deliveries, because the delivery limit is not known "+
-				"(set it in audit.delivery_limits, or give the source of dlq DescribeConfigs on the group and the cluster)",
-			group)
+		b.policy.warnOfAssumedLimit(string(b.request.GroupID))
 		return resultLimitAssumed
 	case int(deliveryCount) >= b.deliveryLimit().Count:
 		return resultLastDelivery
 	}
 
 	return ""
+}
+
+func (p *Policy) warnOfAssumedLimit(group string) {
+	const effect = "group %q: rules release only first deliveries, because "
+	if p.options.LimitOutage != nil {
+		if cause := p.options.LimitOutage(group); cause != "" {
+			p.warnRateLimited(group, effect+"the delivery limit cannot be read from the brokers now: %s", group, cause)
+			return
+		}
+	}
+
+	p.warnRateLimited(group, effect+"the delivery limit is not known "+
+		"(set it in audit.delivery_limits, or give the source of dlq DescribeConfigs on the group and the cluster)", group)
 }
 
 func (b *verdictBuilder) addDryRun(rule *preparedRule, s ackedRange, newType int8, delay time.Duration) {

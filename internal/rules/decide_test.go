@@ -311,6 +311,17 @@ func TestNoReleaseOfALastDelivery(t *testing.T) {
 	}
 }
 
+func TestWarningNamesTheOutageBehindAnAssumedLimit(t *testing.T) {
+	t.Parallel()
+	for outage, want := range map[string]string{"no answer in time": "now: no answer in time", "": "DescribeConfigs"} {
+		r := newRig(t, retry, Options{DeadLetters: true, LimitOutage: func(string) string { return outage }})
+		got := forwarded(r.decide(request("j", 2)))
+		if got != "j" || r.log.count(want) != 1 || r.log.count("only first deliveries") != 1 {
+			t.Errorf("outage %q: got %s and the log %s, want a Reject and one warning with %q", outage, got, &r.log.text, want)
+		}
+	}
+}
+
 // slow stands for dlq.
 type slow time.Duration
 

@@ -33,6 +33,7 @@ func warnRules(p *config.Policy, proxy *config.Config) error {
 func openRules(deps builtinDeps, name string, config []byte) (openedPolicy, error) {
 	p, err := rules.New(name, config, rules.Options{
 		Limit:       deps.awaitDeliveryLimit,
+		LimitOutage: deps.limitOutage,
 		DeadLetters: deps.hasDLQPolicy,
 		DLQ:         deps.dlqSupport,
 		DryRun:      deps.dryRun,

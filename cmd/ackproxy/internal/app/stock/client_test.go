@@ -18,6 +18,7 @@ import (
 type fakeServer struct {
 	syncs, events, missed atomic.Int64
 	knowsLimit            atomic.Bool
+	limit                 Limit
 }
 
 func (s *fakeServer) Sync(u Update, status *Status) error {
@@ -25,14 +26,14 @@ func (s *fakeServer) Sync(u Update, status *Status) error {
 	s.events.Add(int64(len(u.Events)))
 	s.missed.Add(int64(u.Missed))
 	if s.knowsLimit.Load() {
-		status.Limits = map[string]int{u.Groups[0]: 7}
+		status.Limits = map[string]Limit{u.Groups[0]: s.limit}
 	}
 	return nil
 }
 
-func (s *fakeServer) AwaitSettings(_ string, limit *int) error {
+func (s *fakeServer) AwaitSettings(_ string, limit *Limit) error {
 	s.knowsLimit.Store(true)
-	*limit = 7
+	*limit = s.limit
 	return nil
 }
 
@@ -75,12 +76,18 @@ func TestSyncsFollowTheWork(t *testing.T) {
 
 func TestLimitIsKnownBeforeTheNextSync(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, _ := connectToFake(t)
-		remote := RemoteDLQ{Client: c}
-		remote.Delivered(&policy.Delivery{Group: "billing"})
-		remote.fetchLimit(t.Context(), "billing")
-		if got, known := remote.DeliveryLimit("billing"); got != 7 || !known {
-			t.Errorf("got the limit %d (known: %v), want 7", got, known)
+		for _, want := range []Limit{{Count: 7}, {Outage: "no answer in time"}} {
+			c, plugin := connectToFake(t)
+			plugin.limit = want
+			remote := RemoteDLQ{Client: c}
+			remote.Delivered(&policy.Delivery{Group: "billing"})
+			remote.fetchLimit(t.Context(), "billing")
+
+			count, known := remote.DeliveryLimit("billing")
+			got := Limit{Count: count, Outage: c.status.Load().Limits["billing"].Outage}
+			if got != want || known != (want.Count > 0) {
+				t.Errorf("got %+v (known: %v), want %+v", got, known, want)
+			}
 		}
 	})
 }
