@@ -1,7 +1,6 @@
 package dlq
 
 import (
-	"bytes"
 	"context"
 	"sync/atomic"
 	"testing"
@@ -74,7 +73,7 @@ func TestFailedFetchOfAPayloadIsRepeated(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			r := newRig(t)
-			source := r.fill(1, kgo.NoCompression())
+			r.fill(1, kgo.NoCompression())
 			endOutage := c.beginOutage(r)
 			r.start(map[string]any{"source": r.address(), "infer": true})
 
@@ -82,9 +81,7 @@ func TestFailedFetchOfAPayloadIsRepeated(t *testing.T) {
 			r.awaitNotice(noticeOfAwaitedPayload)
 			endOutage()
 
-			if got := r.letters("dlq.orders", 1)[0]; !bytes.Equal(got.Value, source[0].Value) {
-				t.Errorf("got a dead letter with the value %q, want %q", got.Value, source[0].Value)
-			}
+			r.expectPayloadKinds("refetched")
 		})
 	}
 }
