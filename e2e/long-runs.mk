@@ -32,7 +32,7 @@ topic-names: RUNS = 10
 topic-names: ## restart ackproxy RUNS times (10) with an empty state under each client, and look for lines without a topic's name
 	E2E_NAMES_RESTARTS=$(RUNS) go test -v -count 1 -timeout 60m -run TestNames ./e2e
 
-slow-brokers: ## stall brokers and slow them down, beside direct Java consumers, and count connections (12 minutes)
+slow-brokers: ## stall brokers and slow them down, beside direct Java consumers, count connections, and cut a proxy off (16 minutes)
 	go test -tags slowbrokers -v -count 1 -parallel 4 -timeout 60m -run TestSlowBrokers ./e2e
 
 slow-dns: install-clients ## slow down DNS and move the broker, beside direct consumers of each library; needs root (8 minutes)

@@ -20,9 +20,14 @@ type Hand struct {
 	topic [16]byte
 }
 
+// NewHand returns a member that is not connected yet.
+func NewHand(addr, group string, topicID [16]byte) *Hand {
+	return &Hand{Member: attack.Member{Group: group, ID: "AAAAAAAAAAAAAAAAAAAAAA"}, addr: addr, topic: topicID}
+}
+
 // Join connects to a proxy and joins the group, which creates it.
 func Join(addr, group, topic string, id [16]byte) (*Hand, error) {
-	h := &Hand{Member: attack.Member{Group: group, ID: "AAAAAAAAAAAAAAAAAAAAAA"}, addr: addr, topic: id}
+	h := NewHand(addr, group, id)
 	if err := h.Dial(); err != nil {
 		return nil, err
 	}
