@@ -21,7 +21,7 @@ type exchange struct {
 	flags             responseFlags
 	internal          internalRequest // set with flagInternal
 	takesNoRecords    bool            // a ShareFetch that takes no records
-	isTxnAck          bool            // with key 80: the request was a TxnShareAcknowledge
+	isTxnAck          bool            // the request was a TxnShareAcknowledge, which may have the key of AddRaftVoter
 	unknownVersion    bool            // the request was decoded, or should have been, but its version is not known
 	opensSession      bool
 	closesSession     bool

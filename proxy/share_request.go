@@ -19,7 +19,8 @@ func (r *requestHandler) decodeShareRequest(
 	header decodedHeader,
 ) (forgotten codec.Array[codec.ForgottenTopic], ok bool) {
 	s := r.conn.srv
-	x.isTxnAck = r.key == codec.KeyAddRaftVoter
+	carrier := s.carrierForKey(x.key)
+	x.isTxnAck = carrier == policy.TxnShareAcknowledge
 	x.flags = flagRewriteAddresses
 
 	// Observers need a copy of most requests, so the copy is decoded. runPoliciesIfNeeded copies a large frame, once
@@ -30,7 +31,7 @@ func (r *requestHandler) decodeShareRequest(
 		source = req.Frame
 	}
 
-	forgotten = frames.ReadRequest(req, s.carrierForKey(x.key), source, header.bodyOffset, x.version)
+	forgotten = frames.ReadRequest(req, carrier, source, header.bodyOffset, x.version)
 	if req.Decode == codec.Exact && header.result == codec.Tolerated {
 		req.Decode = header.result
 		req.Problem = header.problem
