@@ -37,6 +37,12 @@ const (
 	streamRest          // process the frame at the start of the buffer while it streams
 )
 
+// Results of Handler.HandleFrame. They differ only in that KeepFrame is nil.
+var (
+	KeepFrame []byte     // sends the original
+	DropFrame = []byte{} // sends nothing
+)
+
 // Handler decides what happens to the frames of one direction. Its methods may run on an event loop: before one waits,
 // it must call the half's PrepareWait.
 type Handler interface {
@@ -47,7 +53,7 @@ type Handler interface {
 	// BeginFrame decides what to do with a frame. p is what has arrived so far, at least the header. It is called again
 	// with more bytes until it has decided.
 	BeginFrame(p []byte, frame int) (Action, error)
-	// HandleFrame returns the frame to send instead, or nil to send the original. An empty slice sends nothing.
+	// HandleFrame returns the frame to send instead, or KeepFrame, or DropFrame.
 	HandleFrame(frame []byte) ([]byte, error)
 	// Stream processes a frame that does not fit in the buffer, through the half's Window.
 	Stream(frame int) error
