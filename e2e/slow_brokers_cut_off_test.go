@@ -24,7 +24,8 @@ import (
 	"github.com/ackproxy/ackproxy/internal/testkit/slowrelay"
 )
 
-var baselineProgram = flag.String("baseline-program", "", "another ackproxy binary, whose figures TestSlowBrokersCutOff only prints")
+var baselineProgram = flag.String("baseline-program", "",
+	"another ackproxy binary, whose figures TestSlowBrokersCutOff only prints")
 
 const (
 	cutOffBroker, healthyBroker    = 1, 2
@@ -35,7 +36,7 @@ const (
 // A proxy loses one of three brokers while members hold last deliveries from it. Each record gets a dead letter, and
 // after a short outage each has its payload. The test prints how long other dead letters for the same topic wait.
 func TestSlowBrokersCutOff(t *testing.T) {
-	cluster, err := kafka.Boot(within(t, 10*time.Minute), kafka.Options{Version: threeBrokers.Version, Nodes: 3, Patience: time.Minute})
+	cluster, err := kafka.Boot(within(t, 10*time.Minute), threeBrokers)
 	noError(t, err)
 	t.Cleanup(func() { cluster.Close() })
 
@@ -192,7 +193,11 @@ func (r *cutOffRig) run(length time.Duration, refuses bool) cutOffResult {
 	}
 
 	rejects := 0
-	for got := tally(); time.Now().Before(end) || refuses || got.complete+got.bare < cutOffMembers*recordsOfMember; got = tally() {
+	hasAllHeld := func() bool {
+		got := tally()
+		return got.complete+got.bare >= cutOffMembers*recordsOfMember
+	}
+	for time.Now().Before(end) || refuses || !hasAllHeld() {
 		if refuses && time.Now().After(end) {
 			r.listen(r.relay.Addr())
 			refuses = false
@@ -206,7 +211,9 @@ func (r *cutOffRig) run(length time.Duration, refuses bool) cutOffResult {
 		r.must(kafka.Sleep(r.ctx, time.Second))
 	}
 
-	testkit.Within(r.T, 3*time.Minute, "the dead letters of the other topic", func() bool { return tally().others >= rejects })
+	testkit.Within(r.T, 3*time.Minute, "the dead letters of the other topic", func() bool {
+		return tally().others >= rejects
+	})
 	return tally()
 }
 

@@ -317,7 +317,8 @@ func TestWarningNamesTheOutageBehindAnAssumedLimit(t *testing.T) {
 		r := newRig(t, retry, Options{DeadLetters: true, LimitOutage: func(string) string { return outage }})
 		got := forwarded(r.decide(request("j", 2)))
 		if got != "j" || r.log.count(want) != 1 || r.log.count("only first deliveries") != 1 {
-			t.Errorf("outage %q: got %s and the log %s, want a Reject and one warning with %q", outage, got, &r.log.text, want)
+			t.Errorf("outage %q: got %s and the log %s, want a Reject and one warning with %q",
+				outage, got, &r.log.text, want)
 		}
 	}
 }

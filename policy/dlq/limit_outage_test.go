@@ -49,7 +49,8 @@ func TestOnlyARefusalIsBlamedOnAnACL(t *testing.T) {
 		testkit.Eventually(t, "the warning", func() bool { return r.notices.has("the delivery limit is assumed") })
 		blamesACL, outage := r.notices.has("needs DescribeConfigs"), r.policy.limitOutage("g1")
 		if blamesACL != wantACL || (outage == "") != wantACL {
-			t.Errorf("%s: got the outage %q and a hint at the ACL: %v, want the hint: %v", err.Message, outage, blamesACL, wantACL)
+			t.Errorf("%s: got the outage %q and a hint at the ACL: %v, want the hint: %v",
+				err.Message, outage, blamesACL, wantACL)
 		}
 	}
 }

@@ -76,7 +76,8 @@ func TestOnlineChecksTheStateTopic(t *testing.T) {
 		address := c.cluster.start(t)
 		for _, form := range []string{"--bootstrap-server=" + address, "--from=kafka://" + address + "/audit"} {
 			r := clitest.InProcess(t, "validate", "--online", form)
-			if r.Status != c.status || !strings.Contains(r.Out, c.want) || strings.Contains(r.Out, stateTopic) != (c.want != "") {
+			isMentioned := strings.Contains(r.Out, stateTopic)
+			if r.Status != c.status || !strings.Contains(r.Out, c.want) || isMentioned != (c.want != "") {
 				t.Errorf("%+v, %s: got %+v, want status %d and %q", c.cluster, form, r, c.status, c.want)
 			}
 		}
