@@ -48,8 +48,8 @@ func (e *sourceError) Error() string {
 }
 
 // restoreFirstPayload shortens a batch, so that a dead letter that gets its payload back is alone in memory. It returns
-// that dead letter if it is the first, or a *sourceError if the attempt is to be repeated. Without time or space to
-// wait, the whole batch goes on as it is.
+// that dead letter if it is the first, or a *sourceError if the attempt is to be repeated. Without time to wait, the
+// whole batch goes on as it is.
 func (d *drainer) restoreFirstPayload(entries []spool.Entry) (batch []spool.Entry, restored *letter.Record, err error) {
 	isPartlyDelivered := slices.ContainsFunc(d.attempts, func(a attempt) bool { return a.result != "" })
 	if d.Restorer == nil || !d.hasTimeToRestore() || isPartlyDelivered { // a shorter batch would forget those results
