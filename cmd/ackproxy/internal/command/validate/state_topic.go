@@ -15,13 +15,12 @@ import (
 
 const stateTopicSubject = "state topic __share_group_state"
 
-// checkStateTopic checks that the brokers of the share groups have their state topic, or can create it. It returns no
+// reportStateTopic says whether the brokers of the share groups have their state topic, or can create it. It returns no
 // report if all is well.
-func checkStateTopic(ctx context.Context, client *kgo.Client) []readerReport {
+func reportStateTopic(topic sharelag.StateTopic) []readerReport {
 	const remedy = " (add brokers, or set share.coordinator.state.topic.replication.factor and " +
 		"share.coordinator.state.topic.min.isr to at most their number)"
 
-	topic := sharelag.DescribeStateTopic(ctx, client)
 	switch {
 	case topic.CannotBeCreated():
 		problem := "no share consumer gets a partition, because the topic does not exist: " + topic.DescribeNeed()
@@ -51,7 +50,7 @@ func stateTopicNotChecked(cause string) []readerReport {
 	return []readerReport{r}
 }
 
-// checkUpstreamStateTopic is checkStateTopic for a proxy. It returns nil if all is well, or if the reports of the
+// checkUpstreamStateTopic checks the state topic for a proxy. It returns nil if all is well, or if the reports of the
 // brokers already say why they cannot be queried.
 func checkUpstreamStateTopic(ctx context.Context, c config.Config, brokers []brokerReport) *readerReport {
 	hasProblem := slices.ContainsFunc(brokers, func(b brokerReport) bool { return len(b.Problems) > 0 })
@@ -68,7 +67,7 @@ func checkUpstreamStateTopic(ctx context.Context, c config.Config, brokers []bro
 	reports := connectAndCheck(ctx, stateTopicSubject, cluster,
 		func(ctx context.Context, client *kgo.Client) []readerReport {
 			isConnected = true
-			return checkStateTopic(ctx, client)
+			return reportStateTopic(sharelag.DescribeStateTopic(ctx, client))
 		})
 	if !isConnected { // that says nothing about the topic
 		reports = stateTopicNotChecked(reports[0].Problems[0])

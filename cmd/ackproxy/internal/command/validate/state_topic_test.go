@@ -20,10 +20,14 @@ type shareCluster struct {
 	brokers, replicas         int
 	hasStateTopic             bool
 	hidesTopic, hidesSettings bool
+	isOnlyStorage             bool // it has no topic for a share group
 }
 
 func (c shareCluster) start(t *testing.T) (address string) {
-	topics := []string{"audit", "audit.index", "dlq.orders"}
+	topics := []string{"audit", "audit.index", "dlq.orders", "ackproxy-redrive.history"}
+	if !c.isOnlyStorage {
+		topics = append(topics, "orders")
+	}
 	if c.hasStateTopic {
 		topics = append(topics, stateTopic)
 	}
@@ -101,6 +105,29 @@ policies: [{name: dlq, builtin: dlq, config: {topic: dlq.orders, cluster: {boots
 		r := clitest.InProcess(t, append([]string{"validate"}, args...)...)
 		if r.Status != 0 || strings.Contains(r.Out, stateTopic) {
 			t.Errorf("%q: got %+v, want status 0 and no word of the state topic", args, r)
+		}
+	}
+}
+
+// Without --source, a reader only assumes that the share groups are on the cluster of the audit topic.
+func TestClusterOfOnlyAuditAndDLQTopicsPassesWithoutSource(t *testing.T) {
+	storage := shareCluster{brokers: 1, replicas: 3, isOnlyStorage: true}.start(t)
+	groups := shareCluster{brokers: 1, replicas: 3, isOnlyStorage: true}.start(t)
+	from := "--from=kafka://" + storage + "/audit"
+
+	for _, c := range []struct {
+		args   []string
+		status int
+	}{
+		{[]string{from}, 0},
+		{[]string{"--from=kafka:audit", "--bootstrap-server", storage}, 0},
+		{[]string{from, "--source", clitest.ConfigFile(t, "bootstrap: ["+storage+"]")}, 1},
+		{[]string{from, "-c", clitest.ConfigFile(t, "upstream: {bootstrap: ["+groups+"]}")}, 1},
+		{[]string{"--bootstrap-server", storage}, 1},
+	} {
+		r := clitest.InProcess(t, append([]string{"validate", "--online"}, c.args...)...)
+		if r.Status != c.status || !strings.Contains(r.Out, "it needs 3 brokers") {
+			t.Errorf("%q: got %+v, want status %d, and what share groups would need", c.args, r, c.status)
 		}
 	}
 }
