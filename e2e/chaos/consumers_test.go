@@ -54,13 +54,14 @@ var bugs = []bug{
 	{"stores-id-first", "consumer-crash", lost, slowWithStore},
 }
 
-// moreBugs run only with -all, because they need all 200 records at a slow pace.
+// moreBugs run only with -all, because most need all 200 records at a slow pace.
 var moreBugs = []bug{
 	{"stores-id-before-last-step", "consumer-crash", lost, slowWithStore + " -output results"},
 	{"acks-each-first", "consumer-crash", lost, "-work 20ms"},
 	{"hands-to-queue", "consumer-crash", lost, "-work 20ms"},
 	{"accepts-interrupted-work", "consumer-sigterm", lost, "-work 20ms"},
-	{"skips-lower-offsets", "session-cache-full", lost, ""},
+	// A refused fetch acquires nothing, so a lower offset is unfinished only after a Release.
+	{"skips-lower-offsets", "produce-errors", lost, "-output results"},
 	{"backs-off-for-good", "consumer-freeze", slow, ""},
 }
 
