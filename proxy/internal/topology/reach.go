@@ -89,7 +89,11 @@ func (t *Topology) reportOutages(ongoingByRoute map[string]Reachability) {
 
 	ended := maps.Clone(ongoingByRoute)
 	for _, r := range t.Reachability() {
-		if !r.Unreachable || r.Since.IsZero() { // a proxy that has never reached a broker has had no clients
+		if r.Bootstrap && r.Since.IsZero() { // a proxy that starts during an outage has never reached a broker
+			r.Since = t.startedAt
+			r.Unreachable = t.isLastContactTooOld(r.Since)
+		}
+		if !r.Unreachable {
 			continue
 		}
 		delete(ended, r.Route)

@@ -46,3 +46,24 @@ func TestEachOutageIsReportedOnce(t *testing.T) {
 		t.Errorf("the reports have Unreachable %v, want %v", unreachable, want)
 	}
 }
+
+func TestOutageSinceTheStartIsReported(t *testing.T) {
+	t.Parallel()
+	s := withOneBroker(t)
+	var reports []Reachability
+	s.cfg.OnReachabilityChange = func(r Reachability) { reports = append(reports, r) }
+	ongoing := map[string]Reachability{}
+
+	s.reportOutages(ongoing)
+	if len(reports) > 0 {
+		t.Errorf("just after the start: got the reports %+v, want none", reports)
+	}
+
+	s.startedAt = s.startedAt.Add(-2 * readinessWindow)
+	s.reportOutages(ongoing)
+	s.MarkReached()
+	s.reportOutages(ongoing)
+	if len(reports) != 2 || !reports[0].Unreachable || reports[1].Unreachable || !reports[1].Since.Equal(s.startedAt) {
+		t.Errorf("got the reports %+v, want the start and the end of an outage since %v", reports, s.startedAt)
+	}
+}
