@@ -45,11 +45,12 @@ type deliveryRange struct {
 type rangeFlags uint16
 
 const (
-	flagNoAcquireEvent rangeFlags = 1 << iota // its share.acquire has not been read
-	flagAcked                                 // the member has sent an Accept, a Release or a Reject
-	flagReleased                              // it has sent a Release while it held the records
-	flagRenewed                               // the broker has applied a Renew
-	flagFinished                              // no rule needs the range any more
+	flagNoAcquireEvent     rangeFlags = 1 << iota // its share.acquire has not been read
+	flagAcked                                     // the member has sent an Accept, a Release or a Reject
+	flagReleased                                  // it has sent a Release while it held the records
+	flagRenewed                                   // the broker has applied a Renew
+	flagAcceptedAfterClose                        // its connection had ended, and then an Accept within the lock got no error
+	flagFinished                                  // no rule needs the range any more
 	// The flags below say what was counted, so that a second event does not count it again.
 	flagCountedEnd
 	flagCountedAppliedAck

@@ -1,6 +1,7 @@
 package ledger
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -96,5 +97,30 @@ func TestRecordAtAnUnknownLimit(t *testing.T) {
 			m.Requests(c.fetchesFrom, c.fetchesFrom+5, 10, logtest.EmptyFetches)
 			expectBalance(t, viewOf(t, l, Options{}, ExternalFacts{}), c.want)
 		})
+	}
+}
+
+func TestAcceptOnTheNextConnection(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		acceptedAt float64 // the lock lasts for 10 s
+		want       Balance
+	}{
+		"within the lock": {8, Balance{Accepted: 1, Unknown: 1}},
+		"after the lock":  {20, Balance{Accepted: 1, Lost: 1}},
+	} {
+		for _, count := range []int{logtest.Limit - 1, logtest.Limit} {
+			t.Run(fmt.Sprint(name, ", delivery ", count), func(t *testing.T) {
+				l := new(logtest.Log)
+				m := l.Member("pod-a")
+				deliverAgain(m, 0, 0, count).Lapse(6, event.ReasonBrokerClosed)
+				m.Unanswered(5.5, 7, 1)
+				m.Claim(c.acceptedAt, 0, 0, "accept", logtest.Accepted)
+				m.Deliver(60, 1, 1, 1).Ack(61, "accept")
+				v := viewOf(t, l, Options{}, ExternalFacts{Brokers: survey(62, 2, 0, 2)})
+				expectBalance(t, v, c.want)
+				expectLost(t, v, CauseDeliveryLimit, c.want.Lost)
+			})
+		}
 	}
 }

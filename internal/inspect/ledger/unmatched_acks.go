@@ -230,7 +230,16 @@ func (l *Ledger) tryMatchAckToRange(b *Batch, delivery *deliveryRange, ack unmat
 	if status.Moved && releasedElsewhere && at < status.Changed.Add(maxClockSkew) {
 		at = min(at, status.Changed.Add(-1))
 	}
-	if at > status.Until || (status.Ended && at >= status.Changed) {
+	if at > status.Until {
+		return false
+	}
+	if status.Ended && at >= status.Changed {
+		// A broker that has not noticed the end of a connection applies an Accept that is sent on the next one. But it
+		// also reports no error for a record that it has archived.
+		mayBeHeld := !status.Moved && (!status.Last || delivery.cause == CauseBrokerClosed)
+		if mayBeHeld && action.forwardedType == event.AckAccept {
+			delivery.flags |= flagAcceptedAfterClose
+		}
 		return false
 	}
 	if action.forwardedType != event.AckRenew {

@@ -135,6 +135,8 @@ func (v *View) unsettledStateOf(b *Batch, delivery *deliveryRange, status *story
 	switch {
 	case delivery.isReleaseEventMissing():
 		return stateArchivedUnlogged
+	case delivery.hasAnyFlag(flagAcceptedAfterClose):
+		return stateUnknown
 	case result.Cause == story.BrokerGone:
 		return stateBrokerClosed
 	case result.State.Settled() && isLastDelivery && v.mayBeTransactionMarker(b, delivery):

@@ -27,6 +27,15 @@ func (j *judge) hasWorkInPeriod() bool {
 	}) > 0
 }
 
+// isArchivingDelayed reports whether a record is held for the last time, and an outage that drops packets may keep the
+// broker from noticing that the holder's connection has ended. It archives the record when the lock expires.
+func (j *judge) isArchivingDelayed(r *record) bool {
+	isLastDelivery := r.State == stateHeld && r.History[len(r.History)-1].Count == int64(j.DeliveryLimit)
+	return isLastDelivery && slices.ContainsFunc(j.Steps, func(s step) bool {
+		return s.IsSilent && (s.Kind == stepOutage || s.Kind == stepCut) && s.end() >= r.ChangedAt
+	})
+}
+
 // mayBeInGap reports whether a killed proxy may have taken the events about a record's end along.
 func (j *judge) mayBeInGap(r *record) bool {
 	return j.hasFinding("log_incomplete") && j.hasStepDuring(r.SettledAt-logDelay, r.SettledAt+logDelay, stepKill, stepWipe)

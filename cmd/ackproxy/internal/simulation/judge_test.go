@@ -75,7 +75,8 @@ func (j *judge) isOld(r *record) bool { return r.ChangedAt < j.query.At-logDelay
 func (j *judge) checkCertainLosses() {
 	for id, r := range j.allRecords() {
 		listed := j.listed[id]
-		if listed.isCertainLoss() && j.isOld(r) && !r.isLost() && !j.mayKeepOldEnding(id, r, r.WasArchived) {
+		isWrong := listed.isCertainLoss() && j.isOld(r) && !r.isLost()
+		if isWrong && !j.isArchivingDelayed(r) && !j.mayKeepOldEnding(id, r, r.WasArchived) {
 			j.flagRecord("A: false loss by "+listed.Cause, id, r)
 		}
 	}

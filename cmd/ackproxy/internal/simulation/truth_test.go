@@ -20,12 +20,13 @@ const (
 
 // truth is what has happened up to a time.
 type truth struct {
-	Start   time.Time
-	At      time.Duration
-	IsFinal bool       // all records are settled, and nothing has happened for a while
-	Records [][]record // by partition and offset
-	Steps   []step     // the steps that have begun, with their real times
-	Stalls  []stall
+	DeliveryLimit int
+	Start         time.Time
+	At            time.Duration
+	IsFinal       bool       // all records are settled, and nothing has happened for a while
+	Records       [][]record // by partition and offset
+	Steps         []step     // the steps that have begun, with their real times
+	Stalls        []stall
 }
 
 // recordState has kfake's numbers.

@@ -159,7 +159,8 @@ var known = map[string]struct {
 		a.Line("share.dead_letter", 16, logtest.Letters(0, 0, ""))
 	}, "kept as a dead letter", "", ""},
 	"a later process drops the payload": {func(a, b *logtest.Consumer) {
-		a.Deliver(1, 0, 0, 1).Ack(2, "reject", logtest.Accepted, logtest.Letters(0, 0, ""))
+		spooled := strings.Replace(logtest.Letters(0, 0, ""), "produced", "spooled", 1)
+		a.Deliver(1, 0, 0, 1).Ack(2, "reject", logtest.Accepted, spooled)
 		b.Line("share.dead_letter", 60, logtest.Letters(0, 0, "too large"))
 	}, "kept as a dead letter without its payload", "too large", "twice"},
 	"missed requests": {func(a, _ *logtest.Consumer) {

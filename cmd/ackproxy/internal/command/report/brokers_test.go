@@ -83,6 +83,7 @@ func TestUnseenRecordsAreListed(t *testing.T) {
 	l := healthy()
 	l.Member("pod-a").Deliver(600, 1010, 1019, 1).Ack(601, "accept")
 	l.Member("pod-b").Deliver(602, 1020, 1029, 1).Ack(603, "accept")
+	l.Control("pod-b", 620, `"kind":"digest"`) // the missing event is overdue
 	d, kinds := parse(t, clitest.RunWithStdin("", "report", "-o", "json", write(t, "audit.jsonl", l.String())))
 	if kinds != "unseen" {
 		t.Fatalf("findings: got %q, want unseen", kinds)

@@ -21,7 +21,7 @@ func TestVerdictsOnRecordedLogs(t *testing.T) {
 	}{
 		"replay-reaches-limit":   {"finding not_checked", "lost", ledger.Balance{Lost: 23}},
 		"killed-during-replay":   {"finding finding", "failing! lost repeated log_incomplete", ledger.Balance{Accepted: 9200, Lost: 770, Unknown: 30}},
-		"reset-sidecar":          {"ok finding", "failing repeated", ledger.Balance{Accepted: 566, DeadLetter: 32}},
+		"reset-sidecar":          {"ok finding", "outlier! repeated", ledger.Balance{Accepted: 566, DeadLetter: 32}},
 		"bare-then-whole-letter": {"ok not_checked", "", ledger.Balance{DeadLetter: 1}},
 		"resent-release":         {"ok finding", "repeated", ledger.Balance{Accepted: 1}},
 		"healthy-file-in-use":    {checks: "ok ok"},
