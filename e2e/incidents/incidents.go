@@ -121,6 +121,11 @@ func Run(ctx context.Context, o Options) (result *Result, err error) {
 	var finite, endless sync.WaitGroup
 	defer endless.Wait()
 	defer stop(nil)
+	endless.Go(func() {
+		if err := r.sendHeartbeats(playing); err != nil {
+			stop(err)
+		}
+	})
 	for i, s := range r.stages {
 		group := &finite
 		if s.endless {
@@ -216,7 +221,7 @@ func (r *run) createGroups(ctx context.Context) error {
 	for _, s := range r.stages {
 		err := testkit.Until(ctx, "the group "+s.name, func(ctx context.Context) bool {
 			admin.FindGroupCoordinators(ctx, s.name) // makes the broker create its internal topic
-			return conn.Join(attack.Member{Group: s.name, ID: "AAAAAAAAAAAAAAAAAAAAAQ"}, s.name) == nil
+			return conn.Join(attack.Member{Group: s.name, ID: listedMemberID}, s.name) == nil
 		})
 		if err != nil {
 			return err

@@ -29,10 +29,16 @@ type report struct {
 
 type finding struct {
 	Kind, Group, Text, Proxy, Basis string
+	Cause                           string
 	ClientID                        string `json:"client_id"`
 	Partition                       int32
 	Offset, Records                 int64
 	EnoughLockMs                    int64 `json:"enough_lock_ms"`
+}
+
+// blamesOnlyTheWork reports whether the finding says that records fail, and names no pod, client or other cause.
+func (f *finding) blamesOnlyTheWork() bool {
+	return f.Kind == "failing" && f.Proxy+f.ClientID+f.Cause == ""
 }
 
 func (r *run) command(ctx context.Context, args ...string) ([]byte, error) {
@@ -235,6 +241,9 @@ func (v *verdict) stage(s *stage) {
 	}
 	for _, f := range v.got.Findings {
 		if f.Group != s.name || f.Kind == "log_incomplete" {
+			continue
+		}
+		if s.inputFails && f.blamesOnlyTheWork() {
 			continue
 		}
 		i := slices.IndexFunc(want, func(w wanted) bool {

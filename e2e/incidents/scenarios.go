@@ -34,6 +34,9 @@ type scenario struct {
 	// want has the findings that must be there. Those about repeated and lost records follow from the ledger instead, and
 	// log_incomplete is about the killed pod.
 	want []wanted
+	// inputFails says that every member rejects a stretch of records. Whether that is enough for the finding "failing"
+	// depends on the seed and on the pace of the run. The finding is true either way, unless it blames a member.
+	inputFails bool
 }
 
 // wanted is a finding. Empty fields are free.
@@ -142,7 +145,8 @@ func scenarios(seed uint64) []*scenario {
 	s.want = []wanted{{"outlier", podA, bad.clientID}}
 
 	badFrom := int64(50 + rng.IntN(100))
-	busy("bad-input", three(role{badFrom: badFrom, badTo: badFrom + int64(10+rng.IntN(80))}))
+	s = busy("bad-input", three(role{badFrom: badFrom, badTo: badFrom + int64(10+rng.IntN(80))}))
+	s.inputFails = true
 
 	s = add(scenario{name: "small-sample", records: 15, over: 3, members: three(role{})})
 	s.members[0].mishap = at(2, leaves, 0)
