@@ -109,7 +109,8 @@ func TestRulesPartialOutage(t *testing.T) {
 	}
 }
 
-// TestRulesRate measures the rate of good records for one member, if 2 % of the records always fail.
+// TestRulesRate has one member for which 2 % of the records always fail. The manual promises that a delay leaves it
+// most of its throughput, and it must accept every good record. The exact share is only logged, for bench/README.md.
 func TestRulesRate(t *testing.T) {
 	c := exclusiveCluster(t, threeBrokers)
 	for _, kind := range client.Kinds {
@@ -160,8 +161,11 @@ func (r *rulesRig) compareRates(from time.Time, members []*client.Client, stop f
 		missed := len(acceptances(members[0])) - len(acceptances(m))
 		r.Logf("%s: %.2f of the direct %.0f good records a second; %d good ones never accepted", m.Group, share,
 			float64(len(direct))/end.Sub(from).Seconds(), missed)
-		if share < 0.8 || missed > 0 {
-			r.Errorf("%s: want at least 0.8, and all good records", m.Group)
+		if share <= 0.5 {
+			r.Errorf("%s: kept %.2f of the direct rate, want most of it", m.Group, share)
+		}
+		if missed > 0 {
+			r.Errorf("%s: never accepted %d good records, want none", m.Group, missed)
 		}
 	}
 }
