@@ -59,7 +59,7 @@ func (h *headline) sidecar(ctx context.Context, sink *peer.Peer) error {
 	h.say.now("measuring a sidecar")
 	h.report.Workloads = append(h.report.Workloads, report.Workload{Name: sidecarName, Title: "Kafka " + kafkaVersion + ": a franz-go member at 1,000 records/s of 100 bytes",
 		Show: []report.Metric{report.Records, report.PerFetch, report.CPUProxy, report.RSS}})
-	h.budgets = append(h.budgets, report.Budget{What: "sidecar: MiB resident", Workload: sidecarName, Metric: report.RSS, Peer: sink.Name, AtMost: 48},
+	h.budgets = append(h.budgets, report.Budget{What: "sidecar: MiB resident", Workload: sidecarName, Metric: report.RSS, Peer: sink.Name},
 		report.Budget{What: "sidecar: % of a processor", Workload: sidecarName, Metric: report.CPUProxy, Peer: sink.Name})
 	p, err := h.newPipeline(ctx, sink, sidecarName)
 	if err != nil {

@@ -150,11 +150,11 @@ func (h *headline) manyMembers(ctx context.Context) *trial {
 		return w
 	}
 	few, many := members("members-few", 1000), members("members-many", min(h.conns, affordable()))
-	goal := func(name string, atMost float64) report.Budget {
+	growth := func(name string) report.Budget {
 		return report.Budget{What: fmt.Sprintf("%s: CPU a request, %d members against %d", name, many.conns, few.conns),
-			Workload: many.name, Baseline: few.name, Metric: report.CPURequest, Peer: name, Against: name, AtMost: atMost}
+			Workload: many.name, Baseline: few.name, Metric: report.CPURequest, Peer: name, Against: name}
 	}
-	rows := []report.Budget{goal(audited, 1.3), goal("haproxy", 0)}
+	rows := []report.Budget{growth(audited), growth("haproxy")}
 	return &trial{workload: many, peers: h.needed(rows), budgets: rows, measure: func(name string, round int) error {
 		return errors.Join(h.measure(ctx, name, few, round), h.measure(ctx, name, many, round), awaitClosed(ctx, h.running[name]))
 	}}

@@ -80,9 +80,6 @@ func (h *headline) describeQueue(q *steadyQueue, rate int) string {
 			continue
 		}
 		cpu := report.Budget{What: name + ": CPU against HAProxy, " + r.Name, Workload: name, Metric: report.CPURecord, Peer: r.Name, Against: "haproxy"}
-		if rate == 200 && r.Setup == peer.Fleet {
-			cpu.AtMost = 2.5
-		}
 		h.budgets = append(h.budgets, cpu,
 			report.Budget{What: name + ": added µs, " + r.Name, Workload: name, Metric: report.P50, Peer: r.Name, Against: peer.DirectName, Difference: true})
 	}

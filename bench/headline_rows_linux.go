@@ -81,12 +81,12 @@ func (h *headline) javaRows() (all []report.Budget) {
 	return all
 }
 
-// lossRows demands of each contender that has written an audit log that it has lost nothing, with any workload.
+// lossRows counts what each contender with an audit log has lost, with any workload. A loss also fails the run.
 func lossRows(r *report.Report) (all []report.Budget) {
 	for _, p := range r.Peers {
 		if slices.ContainsFunc(r.Cells, func(c report.Cell) bool { return c.Peer == p.Name && len(c.Figures[report.AuditLines]) > 0 }) {
-			all = append(all, report.Budget{What: "all loads: lines lost, " + p.Name, Metric: report.AuditLost, Peer: p.Name, Never: true},
-				report.Budget{What: "all loads: intents failed, " + p.Name, Metric: report.NoIntent, Peer: p.Name, Never: true})
+			all = append(all, report.Budget{What: "all loads: lines lost, " + p.Name, Metric: report.AuditLost, Peer: p.Name, Total: true},
+				report.Budget{What: "all loads: intents failed, " + p.Name, Metric: report.NoIntent, Peer: p.Name, Total: true})
 		}
 	}
 	return all

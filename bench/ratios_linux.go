@@ -7,7 +7,7 @@ import (
 	"github.com/ackproxy/ackproxy/bench/internal/report"
 )
 
-// ratio is the ratio of a metric between two contenders, without a goal. For CPU time, less is better.
+// ratio is the ratio of a metric between two contenders. For CPU time, less is better.
 func ratio(workload string, m report.Metric, name, against string) report.Budget {
 	return report.Budget{What: fmt.Sprintf("%s: %s, %s / %s", workload, m.Head(), name, against), Workload: workload, Metric: m, Peer: name, Against: against}
 }

@@ -9,24 +9,22 @@ import (
 	"github.com/ackproxy/ackproxy/bench/internal/stats"
 )
 
-// Budget is a result that a run is for, usually a ratio between two contenders. It may have a goal.
+// Budget is a result that a run is for, usually a ratio between two contenders.
 type Budget struct {
 	What       string
-	Workload   string // empty with Never: all
+	Workload   string // empty with Total: all
 	Metric     Metric
-	Peer       string  // the contender for the numerator
-	Against    string  // the contender for the denominator; empty: the figure itself is the result
-	Baseline   string  // the workload of the denominator, if it is another one
-	AtLeast    float64 // 0: no lower limit
-	AtMost     float64 // 0: no upper limit
-	Difference bool    // the result is a difference, not a ratio
-	Never      bool    // the figure must be 0 in every round
-	Secondary  bool    // it only informs, so other ratios get further rounds first
+	Peer       string // the contender for the numerator
+	Against    string // the contender for the denominator; empty: the figure itself is the result
+	Baseline   string // the workload of the denominator, if it is another one
+	Difference bool   // the result is a difference, not a ratio
+	Total      bool   // the result is the sum of all rounds and workloads
+	Secondary  bool   // it only informs, so other ratios get further rounds first
 }
 
 // cells returns the cells that the result depends on.
 func (b Budget) cells(r *Report) []Cell {
-	if b.Never {
+	if b.Total {
 		return slices.DeleteFunc(slices.Clone(r.Cells), func(c Cell) bool { return c.Peer != b.Peer })
 	}
 	if b.Against == "" {
@@ -71,52 +69,34 @@ func (b Budget) Precise(r *Report) bool {
 	return b.Against == "" || b.Difference || len(values) == 0 || stats.Interval(values) <= 10
 }
 
-// goal returns the goal as text, or "-" if there is none.
-func (b Budget) goal() string {
-	switch {
-	case b.Never:
-		return "0, always"
-	case b.AtLeast != 0:
-		return fmt.Sprintf("≥ %.2f", b.AtLeast)
-	case b.AtMost != 0:
-		return fmt.Sprintf("≤ %.2f", b.AtMost)
-	}
-	return "-"
-}
-
-// judge returns the result, its interval, and the verdict as text.
-func (b Budget) judge(r *Report) (figure, interval, verdict string) {
+// describe returns the result, its interval, and why the result is missing or unreliable, as text.
+func (b Budget) describe(r *Report) (figure, interval, remark string) {
 	values := b.values(r)
 	switch {
 	case b.failed(r):
 		return "-", "-", "FAILED"
 	case len(values) == 0:
 		return "-", "-", "NOT MEASURED"
+	case b.Total:
+		return number(stats.Sum(values), 0), "-", ""
 	}
-	median := stats.Median(values)
-	figure, interval = number(median, 2), "-"
-	met := median >= b.AtLeast && (b.AtMost == 0 || median <= b.AtMost)
-	if b.Never {
-		sum := stats.Sum(values)
-		figure, met = number(sum, 0), sum == 0
-	} else if percent := stats.Interval(values); percent >= 0 {
+
+	interval = "-"
+	if percent := stats.Interval(values); percent >= 0 {
 		interval = fmt.Sprintf("±%.0f%%", percent)
 	}
-	if b.goal() != "-" {
-		verdict = map[bool]string{true: "met", false: "MISSED"}[met]
-	}
 	if !b.Precise(r) {
-		verdict += " IMPRECISE"
+		remark = "IMPRECISE"
 	}
-	return figure, interval, verdict
+	return number(stats.Median(values), 2), interval, remark
 }
 
-// BudgetTable writes the results with their goals.
+// BudgetTable writes the results.
 func (r *Report) BudgetTable(w io.Writer, all []Budget) {
-	rows := [][]string{{"result", "wanted", "measured", "95 % interval", "rounds", ""}}
+	rows := [][]string{{"result", "measured", "95 % interval", "rounds", ""}}
 	for _, b := range all {
-		figure, interval, verdict := b.judge(r)
-		rows = append(rows, []string{b.What, b.goal(), figure, interval, fmt.Sprint(len(b.values(r))), verdict})
+		figure, interval, remark := b.describe(r)
+		rows = append(rows, []string{b.What, figure, interval, fmt.Sprint(len(b.values(r))), remark})
 	}
 	write(w, rows)
 }

@@ -46,14 +46,14 @@ func TestNumbers(t *testing.T) {
 	}
 }
 
-func verdictOf(r *Report, b Budget) string {
+func rowOf(r *Report, b Budget) string {
 	var w bytes.Buffer
 	r.BudgetTable(&w, []Budget{b})
 	_, row, _ := strings.Cut(w.String(), "\n")
 	return strings.Join(strings.Fields(row), " ")
 }
 
-func TestVerdicts(t *testing.T) {
+func TestResultRows(t *testing.T) {
 	r := &Report{}
 	for round := range 6 {
 		r.Cell("them", "w").Add(round, map[Metric]float64{CPURequest: 20})
@@ -63,23 +63,27 @@ func TestVerdicts(t *testing.T) {
 		r.Cell("broken", "w").Add(round, map[Metric]float64{CPURequest: 1, AuditLost: 0})
 	}
 	r.Cell("broken", "w").Errors = []string{"gone"}
-	for want, b := range map[string]Budget{
-		"≤ 0.90 0.80 ±0% 6 met":     {Peer: "us", Against: "them", AtMost: .9},
-		"≥ 1.30 1.25 ±0% 6 MISSED":  {Peer: "them", Against: "us", AtLeast: 1.3},
-		"≤ 5.00 4.00 ±0% 6 met":     {Peer: "them", Against: "us", AtMost: 5, Difference: true},
-		"- 16.00 ±0% 6":             {Peer: "us"},
-		"- 1.00 ±50% 6 IMPRECISE":   {Peer: "noisy", Against: "them"},
-		"≤ 1.00 - - 0 FAILED":       {Peer: "broken", Against: "them", AtMost: 1},
-		"- - - 0 FAILED":            {Peer: "us", Against: "broken"},
-		"≥ 1.00 - - 0 NOT MEASURED": {Peer: "us", Against: "absent", AtLeast: 1},
-		"0, always 0 - 6 met":       {Peer: "us", Never: true},
-		"0, always 2 - 12 MISSED":   {Peer: "noisy", Never: true},
-		"0, always - - 0 FAILED":    {Peer: "broken", Never: true},
+	for _, c := range []struct {
+		want   string
+		budget Budget
+	}{
+		{"0.80 ±0% 6", Budget{Peer: "us", Against: "them"}},
+		{"1.25 ±0% 6", Budget{Peer: "them", Against: "us"}},
+		{"4.00 ±0% 6", Budget{Peer: "them", Against: "us", Difference: true}},
+		{"16.00 ±0% 6", Budget{Peer: "us"}},
+		{"1.00 ±50% 6 IMPRECISE", Budget{Peer: "noisy", Against: "them"}},
+		{"- - 0 FAILED", Budget{Peer: "broken", Against: "them"}},
+		{"- - 0 FAILED", Budget{Peer: "us", Against: "broken"}},
+		{"- - 0 NOT MEASURED", Budget{Peer: "us", Against: "absent"}},
+		{"0 - 6", Budget{Peer: "us", Total: true}},
+		{"2 - 12", Budget{Peer: "noisy", Total: true}},
+		{"- - 0 FAILED", Budget{Peer: "broken", Total: true}},
 	} {
-		if b.Workload, b.Metric = "w", CPURequest; b.Never {
+		b, want := c.budget, c.want
+		if b.Workload, b.Metric = "w", CPURequest; b.Total {
 			b.Workload, b.Metric = "", AuditLost
 		}
-		if got := verdictOf(r, b); got != want {
+		if got := rowOf(r, b); got != want {
 			t.Errorf("%+v: %q, want %q", b, got, want)
 		}
 	}
