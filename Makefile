@@ -27,7 +27,7 @@ GOFLAGS += -gcflags=all=-dwarf=false -ldflags=-w
 # The compiler and the linker collect garbage less often.
 GOFLAGS += '-toolexec=env GOGC=300'
 
-EVERYDAY := demo build install image test test-race test-all compat lint lint-scripts docs golden bench
+EVERYDAY := demo build install image test test-race test-all release-check compat lint lint-scripts docs golden bench
 
 # list prints the targets in $(1), or all targets.
 list = awk -F ':.*\#\# ' -v only='$(1)' '/^\#\#@ / {heading = substr($$0, 5) "\n"} \
@@ -67,8 +67,8 @@ image: ## build the container image IMAGE:VERSION with buildah, docker or podman
 	$(CONTAINER) build $(if $(GO_IMAGE),,--pull) $(if $(filter %docker,$(CONTAINER)),,--timestamp $(BUILT)) --build-arg VERSION=$(VERSION) --build-arg COMMIT=$(COMMIT) $(if $(GO_IMAGE),--build-arg GO_IMAGE=$(GO_IMAGE)) -t $(IMAGE):$(VERSION) .
 
 ##@ Test
-.PHONY: test test-all test-tools test-race flaky test-allocations compile compile-race install-tools install-clients
-.PHONY: test-dist test-cel test-opensearch test-targets compat fuzz e2e cover
+.PHONY: test test-all release-check release-plan test-tools test-race flaky test-allocations compile compile-race install-tools install-clients
+.PHONY: test-dist test-cel test-targets compat fuzz e2e cover
 
 # Most tests have small heaps, and would spend a quarter of their time on garbage collection. All other targets test
 # with Go's default.
@@ -76,8 +76,15 @@ test: export GOGC := 400
 test: ## run the tests that need only Go, git and make; ONLY='proxy:TestOrder policy/dlq' chooses some
 	@$(RUNTESTS) -short -p 5 -timeout 30m $(PACKAGES) $(TESTFLAGS)
 
-test-all: ## install what is missing, and run all checks and tests, as before a release; .ci/run has those for a merge
+test-all: ## install what is missing, and run all tests and linters, but no long run; .ci/run has those for a merge
 	.ci/run --all
+
+release-check: ## decide a release: run test-all and each long check that has no result for this commit; ONLY=crash repeats one
+	@.ci/release-check $(ONLY)
+
+CHECKS = test-all $(shell sed -n 's/^\([a-z0-9-]*\):.* check: .*/\1/p' e2e/long-runs.mk)
+release-plan:
+	@printf '%s\n' $(foreach check,$(CHECKS),'$(check)|$($(check).needs)|$($(check).release)')
 
 test-tools: ## run tests with the tools that they need, without the race detector; takes ONLY, too
 	@$(RUNTESTS) -p 3 -timeout 45m $(PACKAGES) $(TESTFLAGS)
@@ -113,9 +120,6 @@ test-dist: ## run ackproxy from the packages that make dist has built, and from 
 # Compiling Kubernetes takes much longer than the test, and inlining is a large part of that.
 test-cel: ## check that the injection chart and ackproxy inject agree, without a cluster
 	go test -C helm/celtest -gcflags='k8s.io/...=-l -dwarf=false' -vet=off -count 1 -timeout 45m .
-
-test-opensearch: ## store, search and export audit events in both formats with a real OpenSearch; needs a JDK, Maven, curl and jq
-	go test -vet=off -tags opensearch -count 1 -timeout 20m -v -run TestOpenSearch ./policy/audit
 
 test-targets: ## check that the make targets in the docs exist and select their tests, and run the quick ones once
 	go test -vet=off -tags targets -count 1 -timeout 45m ./e2e/targets

@@ -175,6 +175,10 @@ func writeTable(t *testing.T, table []*row) {
 		text += fmt.Sprintf("| %s | %s | %s |\n", bug, repeated, cmp.Or(strings.Join(found, "; "), "none"))
 	}
 	t.Log("\n" + text)
+	if !*update {
+		return
+	}
+
 	before, rest, _ := strings.Cut(string(must(os.ReadFile(page))), begin)
 	_, after, _ := strings.Cut(rest, end)
 	if err := os.WriteFile(page, []byte(before+begin+text+end+after), 0o644); err != nil {

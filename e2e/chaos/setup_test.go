@@ -23,10 +23,11 @@ import (
 )
 
 var (
-	all   = flag.Bool("all", false, "run each consumer through all scenarios")
-	runs  = flag.Int("runs", 1, "test each consumer with the seeds from 1 to this number")
-	tools = flag.Bool("tools", false, "start quick and slow consumers with all tools; needs Maven, Gradle, uv and npm")
-	work  = flag.Duration("work", 0, "how long the careful examples work on a record")
+	all    = flag.Bool("all", false, "run each consumer through all scenarios")
+	runs   = flag.Int("runs", 1, "test each consumer with the seeds from 1 to this number")
+	tools  = flag.Bool("tools", false, "start quick and slow consumers with all tools; needs Maven, Gradle, uv and npm")
+	update = flag.Bool("update", false, "with -all, write the table of planted bugs into README.md")
+	work   = flag.Duration("work", 0, "how long the careful examples work on a record")
 )
 
 func TestMain(m *testing.M) {

@@ -1,0 +1,175 @@
+package targets
+
+import (
+	"errors"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/ackproxy/ackproxy/internal/testkit"
+)
+
+func TestEachLongRunHasAKind(t *testing.T) {
+	t.Parallel()
+	longRuns := read(t, root+"/e2e/long-runs.mk")
+	plan := run(t, "make", "-s", "release-plan")
+
+	// A rule with a recipe, not a line that only sets a variable for a target.
+	rules := regexp.MustCompile(`(?m)^([\w-]+):(.*)\n\t`).FindAllStringSubmatch(longRuns, -1)
+	if len(rules) < 30 {
+		t.Fatalf("found %d long runs, want at least 30", len(rules))
+	}
+
+	kinds := map[string]string{}
+	for _, rule := range rules {
+		name := rule[1]
+		kind := regexp.MustCompile(`## (check|measurement|tool): `).FindStringSubmatch(rule[2])
+		if kind == nil {
+			t.Errorf(`make %s has no kind, want "## check: ", "## measurement: " or "## tool: "`, name)
+			continue
+		}
+		kinds[name] = kind[1]
+		if isPlanned := strings.Contains(plan, "\n"+name+"|"); isPlanned != (kind[1] == "check") {
+			t.Errorf("make %s is a %s, and release-check runs it: %t", name, kind[1], isPlanned)
+		}
+	}
+
+	for _, setting := range regexp.MustCompile(`(?m)^([\w-]+)\.\w+ =`).FindAllStringSubmatch(longRuns, -1) {
+		if kinds[setting[1]] != "check" {
+			t.Errorf("%q belongs to no check", setting[0])
+		}
+	}
+}
+
+// checkout is a repository with the real Makefile and runner, whose long runs are fakes.
+type checkout struct {
+	t   *testing.T
+	dir string
+}
+
+func newCheckout(t *testing.T, longRuns string) checkout {
+	c := checkout{t: t, dir: t.TempDir()}
+	for _, file := range []string{"Makefile", ".ci/release-check", ".ci/steps.sh"} {
+		c.write(file, read(t, filepath.Join(root, file)))
+	}
+	c.write(".ci/run", "#!/bin/sh\necho ran\n")
+	c.write("cmd/ackproxy/internal/cli/buildinfo/buildinfo.go", "")
+	c.write("e2e/long-runs.mk", longRuns)
+	c.write("tracked", "")
+	c.write(".gitignore", "/bin/\n")
+	c.git("init", "-q")
+	c.commit()
+	return c
+}
+
+func (c checkout) write(file, text string) {
+	path := filepath.Join(c.dir, file)
+	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+		c.t.Fatal(err)
+	}
+	testkit.WriteProgram(c.t, path, []byte(text))
+}
+
+func (c checkout) git(args ...string) string {
+	options := []string{"-C", c.dir, "-c", "user.name=test", "-c", "user.email=test@example.com"}
+	return strings.TrimSpace(run(c.t, "git", append(options, args...)...))
+}
+
+func (c checkout) commit() string {
+	c.git("add", ".")
+	c.git("commit", "-q", "--allow-empty", "--no-verify", "--no-gpg-sign", "-m", "change")
+	return c.head()
+}
+
+func (c checkout) head() string { return c.git("rev-parse", "--short=8", "HEAD") }
+
+// releaseCheck runs "make release-check" with variables. It checks whether that passes, which checks have run, and
+// that the output matches each of the patterns.
+func (c checkout) releaseCheck(variables string, wantPass bool, wantRan string, patterns ...string) {
+	c.t.Helper()
+	cmd := exec.CommandContext(c.t.Context(), "make", strings.Fields("release-check ONLY= "+variables)...)
+	cmd.Dir = c.dir
+	cmd.Env = append(os.Environ(), "MAKEFLAGS=")
+	out, err := cmd.CombinedOutput()
+	if _, hasExited := errors.AsType[*exec.ExitError](err); err != nil && !hasExited {
+		c.t.Fatal(err)
+	}
+
+	var ran []string
+	for _, line := range regexp.MustCompile(`(?m)^([\w-]+): ran$`).FindAllSubmatch(out, -1) {
+		ran = append(ran, string(line[1]))
+	}
+	if got := strings.Join(ran, " "); got != wantRan || (err == nil) != wantPass {
+		c.t.Errorf("%s: ran %q with the error %v, want %q and a pass: %t\n%s", cmd, got, err, wantRan, wantPass, out)
+	}
+	for _, pattern := range patterns {
+		if !regexp.MustCompile("(?m)" + pattern).Match(out) {
+			c.t.Errorf("%s: no line matches %q\n%s", cmd, pattern, out)
+		}
+	}
+}
+
+func TestReleaseNeedsEachCheckOnThisCommit(t *testing.T) {
+	t.Parallel()
+	c := newCheckout(t, `
+first.release = SEEDS="1 2"
+first: ## check: gets its variables, and none from the caller
+	@echo ran; test "$(SEEDS)" = "1 2" && test -z "$(QUICK)$(E2E_DIRECT)$(BROKER)"
+second: ## check: fails until it is mended
+	@echo ran; test -e bin/mended
+figures: ## measurement: is left out
+	@echo ran
+`)
+	old := c.head()
+	c.releaseCheck("QUICK=1 E2E_DIRECT=1 BROKER=kafka SEEDS=9", false, "test-all first second",
+		`^first +passed +`+old+` +\d:\d\d:\d\d$`, `^second +failed +`+old+` .* see bin/release-check/second.log$`)
+
+	c.write("bin/mended", "")
+	c.releaseCheck("", false, "", `^second +failed`)
+	c.releaseCheck("ONLY=figures", false, "", `figures is no check`)
+	c.releaseCheck("ONLY=second", true, "second", `^3 of 3 checks have passed on `+old)
+
+	next := c.commit()
+	c.releaseCheck("ONLY=second", false, "second", `^first +passed +`+old, `^second +passed +`+next)
+	c.releaseCheck("", true, "test-all first")
+
+	c.write("tracked", "changed")
+	c.releaseCheck("", false, "test-all first second", `^first +passed +`+next+`-dirty`, `^0 of 3`)
+}
+
+func TestCheckThatCannotRunIsNoPass(t *testing.T) {
+	t.Parallel()
+	c := newCheckout(t, `
+special.needs = git no-such-program
+special: ## check: cannot run here
+	@echo ran
+`)
+	c.releaseCheck("", false, "test-all", `^special +not run .* needs no-such-program$`)
+}
+
+func TestCheckMayNotChangeATrackedFile(t *testing.T) {
+	t.Parallel()
+	c := newCheckout(t, `
+writer: ## check: updates a page
+	@echo ran | tee tracked
+`)
+	c.releaseCheck("", false, "test-all writer", `^writer +failed .* the checkout changed during the check$`)
+}
+
+func TestReleaseCheckResumes(t *testing.T) {
+	t.Parallel()
+	c := newCheckout(t, `
+long: ## check: ends the runner the first time
+	@echo ran; test -e bin/again || { touch bin/again; kill -TERM $$RUNNER; exit 1; }
+last: ## check: comes afterwards
+	@echo ran
+`)
+	c.write(".ci/steps.sh", "export RUNNER=$$\n"+read(t, root+"/.ci/steps.sh"))
+	c.commit()
+
+	c.releaseCheck("", false, "test-all long", `^long +not run .* interrupted$`, `^last +not run .* not started$`)
+	c.releaseCheck("", true, "long last")
+}
