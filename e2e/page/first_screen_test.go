@@ -288,3 +288,30 @@ func TestHostileGroupName(t *testing.T) {
 	}
 	checkFit(t, ctx, "hostile")
 }
+
+func TestLabelIsInsideOrBesideItsBand(t *testing.T) {
+	testenv.Needs(t, "Chromium")
+	in := startIncident(t, healthyGroup)
+	ctx := browser(t, in.address())
+	in.work(healthyGroup, 1, accept)
+	awaitGroup(t, ctx, healthyGroup)
+
+	// Bands of each length and place in a chart of 100 s.
+	crossing := eval(t, ctx, chromedp.Evaluate[string](`import('/chart.js').then(({ showChart }) => {
+		const at = seconds => 1e12 + 1000 * seconds, crossing = [];
+		const columns = Array.from({ length: 10 }, (_, i) => new Date(at(10 * i)).toISOString());
+		for (let from = 0; from < 100; from += 5) {
+			for (let to = from + 5; to <= 100; to += 5) {
+				const bands = [{ label: 'Removed', from: at(from), to: at(to), limit: true }];
+				showChart({ columns, step_ms: 10_000, until: new Date(at(100)).toISOString(), chart: { bands } });
+				const [band, label] = ['.band', '.label'].map(kind => document.querySelector('#work-chart ' + kind).getBBox());
+				const crosses = edge => label.x < edge && edge < label.x + label.width;
+				if (crosses(band.x) || crosses(band.x + band.width)) crossing.push(from + '-' + to);
+			}
+		}
+		return crossing.join(' ');
+	})`, chromedp.EvalAwaitPromise))
+	if crossing != "" {
+		t.Errorf("the label crosses an edge of the bands %s, want it inside or beside its band", crossing)
+	}
+}

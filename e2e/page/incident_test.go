@@ -132,7 +132,12 @@ func (in *incident) work(group string, records int, as int8) {
 
 // settle makes a group take records, one by one, and acknowledge them with a type.
 func (in *incident) settle(group string, records int, as int8) {
-	w := in.workerOf(group)
+	in.settleBy(in.workerOf(group), records, as)
+}
+
+// settleBy is settle for one member of a group.
+func (in *incident) settleBy(w *worker, records int, as int8) {
+	must(in.t, w.conn.SetDeadline(time.Now().Add(patience)))
 	for range records {
 		offset, err := w.conn.Acquire(&w.member, w.topic, 1)
 		must(in.t, err)
@@ -140,7 +145,7 @@ func (in *incident) settle(group string, records int, as int8) {
 		must(in.t, err)
 		w.member.Epoch++
 		if code := attack.Code(answer, w.topic); code != 0 {
-			in.t.Fatalf("group %s: the acknowledgement of offset %d got the error %d, want none", group, offset, code)
+			in.t.Fatalf("group %s: the acknowledgement of offset %d got the error %d, want none", w.member.Group, offset, code)
 		}
 	}
 }

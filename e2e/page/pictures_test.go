@@ -60,8 +60,13 @@ func pictureOfIncident(t *testing.T) {
 	in := startIncident(t, slices.Concat(calmGroups, troubledGroups)...)
 	ctx := browser(t, in.address())
 	setScheme(t, ctx, "light")
+	peers := []*worker{in.join("payouts", "worker-2"), in.join("payouts", "worker-3")} // of the member that rejects
 	const rounds = 12
 	for round := range rounds {
+		for _, peer := range peers {
+			in.produce("payouts", 8)
+			in.settleBy(peer, 8, accept)
+		}
 		for i, group := range calmGroups {
 			in.work(group, 8+(round+i)%5, accept)
 		}

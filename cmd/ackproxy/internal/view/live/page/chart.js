@@ -95,15 +95,16 @@ function lanesOf(bands) {
 }
 
 /**
- * Moves a label to the nearest place where it covers no other band of its lane. If there is none, it shortens the label.
+ * Moves a label into its band, or beside it if the band is too short. The label covers no other band of its lane. If
+ * there is no such place, it shortens the label.
  * @param {SVGTextElement} text
- * @param {number} start of the label's own band
+ * @param {number[]} band the left and right edges of the label's own band
  * @param {number[][]} others the left and right edges of the lane's other bands
  * @param {number} width of the lane
  * @param {number} padding
  * @returns {void}
  */
-function placeLabel(text, start, others, width, padding) {
+function placeLabel(text, [start, end], others, width, padding) {
   const characters = [...text.textContent ?? ''];
   const obstacles = others.filter(([left, right]) => start < left || right < start); // the rest merge with the label's band
   while (characters.length) {
@@ -111,7 +112,9 @@ function placeLabel(text, start, others, width, padding) {
     const besideOthers = obstacles.flatMap(([left, right]) => [left - length, right]);
     besideOthers.sort((a, b) => Math.abs(a - start) - Math.abs(b - start));
     const isFree = (/** @type {number} */ at) => obstacles.every(([left, right]) => at <= left - length || right <= at);
-    const place = [start, start - length, ...besideOthers, 0].find(at => at >= 0 && at + length <= width && isFree(at));
+    const inside = start + length <= end ? [start] : [];
+    const places = [...inside, start - length, end, ...besideOthers, start, 0];
+    const place = places.find(at => at >= 0 && at + length <= width && isFree(at));
     if (place !== undefined) {
       text.setAttribute('x', String(place + padding));
       return;
@@ -141,8 +144,8 @@ function drawBands(svg, { x, right, rem }, lanes, until) {
     const words = short(label, Math.floor(right / rem / 2.2)) + (limit ? began : '');
     const text = /** @type {SVGTextElement} */ (shape('text', { class: 'label' + kind, x: x(from) + 0.4 * rem, y: y + 0.95 * rem }, words));
     svg.append(text);
-    const others = bands.slice(1).map(band => [x(band.from), x(Math.min(band.to ?? until, until))]);
-    placeLabel(text, x(from), others, right + rem, 0.4 * rem);
+    const [own, ...others] = bands.map(band => [x(band.from), x(Math.min(band.to ?? until, until))]);
+    placeLabel(text, own, others, right + rem, 0.4 * rem);
   });
 }
 
