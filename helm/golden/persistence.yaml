@@ -10,8 +10,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.13.0
-    helm.sh/chart: ackproxy-0.13.0
+    app.kubernetes.io/version: 0.14.0
+    helm.sh/chart: ackproxy-0.14.0
 spec:
   maxUnavailable: 1
   selector:
@@ -31,8 +31,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.13.0
-    helm.sh/chart: ackproxy-0.13.0
+    app.kubernetes.io/version: 0.14.0
+    helm.sh/chart: ackproxy-0.14.0
 data:
   config.yaml: |
     admin:
@@ -74,8 +74,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.13.0
-    helm.sh/chart: ackproxy-0.13.0
+    app.kubernetes.io/version: 0.14.0
+    helm.sh/chart: ackproxy-0.14.0
   annotations:
     example.com/backup: "true"
 spec:
@@ -97,8 +97,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.13.0
-    helm.sh/chart: ackproxy-0.13.0
+    app.kubernetes.io/version: 0.14.0
+    helm.sh/chart: ackproxy-0.14.0
 spec:
   type: ClusterIP
   selector:
@@ -124,8 +124,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.13.0
-    helm.sh/chart: ackproxy-0.13.0
+    app.kubernetes.io/version: 0.14.0
+    helm.sh/chart: ackproxy-0.14.0
 spec:
   replicas: 1
   selector:
@@ -138,14 +138,14 @@ spec:
   template:
     metadata:
       annotations:
-        checksum/config: 9de8ed44f878430943751e0574a51157beb1efe5775e06b3d845006064cd419a
+        checksum/config: 0d5920ef3f14880b3f162cded71d784a0cebe461507192586fd7472a50d6b715
       labels:
         app.kubernetes.io/component: gateway
         app.kubernetes.io/instance: edge
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/name: ackproxy
-        app.kubernetes.io/version: 0.13.0
-        helm.sh/chart: ackproxy-0.13.0
+        app.kubernetes.io/version: 0.14.0
+        helm.sh/chart: ackproxy-0.14.0
     spec:
       serviceAccountName: default
       automountServiceAccountToken: false
@@ -162,7 +162,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: ackproxy
-          image: ghcr.io/ackproxy/ackproxy:0.13.0
+          image: ghcr.io/ackproxy/ackproxy:0.14.0
           imagePullPolicy: IfNotPresent
           args:
             - run

@@ -10,8 +10,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.13.0
-    helm.sh/chart: ackproxy-0.13.0
+    app.kubernetes.io/version: 0.14.0
+    helm.sh/chart: ackproxy-0.14.0
 spec:
   podSelector:
     matchLabels:
@@ -37,8 +37,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.13.0
-    helm.sh/chart: ackproxy-0.13.0
+    app.kubernetes.io/version: 0.14.0
+    helm.sh/chart: ackproxy-0.14.0
 automountServiceAccountToken: false
 ---
 # Source: ackproxy/templates/configmap.yaml
@@ -52,8 +52,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.13.0
-    helm.sh/chart: ackproxy-0.13.0
+    app.kubernetes.io/version: 0.14.0
+    helm.sh/chart: ackproxy-0.14.0
 data:
   config.yaml: |
     admin:
@@ -114,8 +114,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.13.0
-    helm.sh/chart: ackproxy-0.13.0
+    app.kubernetes.io/version: 0.14.0
+    helm.sh/chart: ackproxy-0.14.0
 spec:
   type: ClusterIP
   selector:
@@ -147,8 +147,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.13.0
-    helm.sh/chart: ackproxy-0.13.0
+    app.kubernetes.io/version: 0.14.0
+    helm.sh/chart: ackproxy-0.14.0
 spec:
   replicas: 1
   selector:
@@ -164,14 +164,14 @@ spec:
   template:
     metadata:
       annotations:
-        checksum/config: a16e0ae74b1eb8681dca0df59026d28a8526053de71ce1da61356405c9d00f45
+        checksum/config: 3c7acf3fed75e1fda16160516b8e18f555579d0491e7dcf3bbc289ea7f6237be
       labels:
         app.kubernetes.io/component: gateway
         app.kubernetes.io/instance: edge
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/name: ackproxy
-        app.kubernetes.io/version: 0.13.0
-        helm.sh/chart: ackproxy-0.13.0
+        app.kubernetes.io/version: 0.14.0
+        helm.sh/chart: ackproxy-0.14.0
     spec:
       serviceAccountName: edge-ackproxy
       automountServiceAccountToken: false
@@ -188,7 +188,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: ackproxy
-          image: ghcr.io/ackproxy/ackproxy:0.13.0
+          image: ghcr.io/ackproxy/ackproxy:0.14.0
           imagePullPolicy: IfNotPresent
           args:
             - run
@@ -266,8 +266,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.13.0
-    helm.sh/chart: ackproxy-0.13.0
+    app.kubernetes.io/version: 0.14.0
+    helm.sh/chart: ackproxy-0.14.0
 spec:
   secretName: edge-ackproxy-tls
   ipAddresses: ["192.0.2.1"]

@@ -10,8 +10,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.13.0
-    helm.sh/chart: ackproxy-0.13.0
+    app.kubernetes.io/version: 0.14.0
+    helm.sh/chart: ackproxy-0.14.0
 automountServiceAccountToken: false
 ---
 # Source: ackproxy/templates/configmap.yaml
@@ -25,8 +25,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.13.0
-    helm.sh/chart: ackproxy-0.13.0
+    app.kubernetes.io/version: 0.14.0
+    helm.sh/chart: ackproxy-0.14.0
 data:
   config.yaml: |
     admin:
@@ -83,8 +83,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.13.0
-    helm.sh/chart: ackproxy-0.13.0
+    app.kubernetes.io/version: 0.14.0
+    helm.sh/chart: ackproxy-0.14.0
 spec:
   type: ClusterIP
   selector:
@@ -113,8 +113,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.13.0
-    helm.sh/chart: ackproxy-0.13.0
+    app.kubernetes.io/version: 0.14.0
+    helm.sh/chart: ackproxy-0.14.0
 spec:
   replicas: 1
   selector:
@@ -130,14 +130,14 @@ spec:
   template:
     metadata:
       annotations:
-        checksum/config: dc024e239dbfdcaea023f01e214311fc10d6fda994ae2ea74c570f2b360013e0
+        checksum/config: 71628e33f853df03fef66fff5a6b9035279399b3c75247e7d2320c2ca65e8956
       labels:
         app.kubernetes.io/component: gateway
         app.kubernetes.io/instance: edge
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/name: ackproxy
-        app.kubernetes.io/version: 0.13.0
-        helm.sh/chart: ackproxy-0.13.0
+        app.kubernetes.io/version: 0.14.0
+        helm.sh/chart: ackproxy-0.14.0
     spec:
       serviceAccountName: edge-ackproxy
       automountServiceAccountToken: false
@@ -154,7 +154,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: ackproxy
-          image: ghcr.io/ackproxy/ackproxy:0.13.0
+          image: ghcr.io/ackproxy/ackproxy:0.14.0
           imagePullPolicy: IfNotPresent
           args:
             - run
