@@ -3,7 +3,9 @@ package findings
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
 	"github.com/ackproxy/ackproxy/internal/kafka/sharelag"
@@ -29,6 +31,16 @@ func expectSucceeds(t *testing.T, r *Report, want CheckResult) {
 	}
 }
 
+// withTenArrivals returns brokers at which the last ten records have arrived at one time.
+func withTenArrivals(m Consumer, s standing, arrivedAt float64) ledger.ExternalFacts {
+	facts := s.brokers(m)
+	log := facts.Brokers.Groups["billing"].Partitions[0].Log
+	for i, age := range sharelag.Ages {
+		log.Arrived[i] = map[bool]int64{true: 10}[facts.Brokers.At.Add(-age).Before(Time(arrivedAt))]
+	}
+	return facts
+}
+
 // In each case, the queue is idle from the second 100 on, and its broker is unreachable from 200 to 270.
 func TestOutageAfterAnIdlePeriod(t *testing.T) {
 	t.Parallel()
@@ -48,10 +60,14 @@ func TestOutageAfterAnIdlePeriod(t *testing.T) {
 		arrivedAt float64 // by the brokers' timestamps; 0 if they are not asked
 		want      CheckResult
 	}{
-		"records come at its end":             {delivers(271), 0, NotChecked},
-		"the brokers say that they waited":    {delivers(271), 210, Found},
-		"the brokers say that they are new":   {delivers(271), 270.5, OK},
-		"nothing follows":                     {func(Consumer) {}, 0, NotChecked},
+		"records come at its end":           {delivers(271), 0, NotChecked},
+		"the brokers say that they waited":  {delivers(271), 210, Found},
+		"the brokers say that they are new": {delivers(271), 270.5, OK},
+		"nothing follows":                   {func(Consumer) {}, 0, NotChecked},
+		"a pause empties the fetches": {func(m Consumer) {
+			m.Limited(265, 300, "rule", PauseByRule).End(300)
+			fetchesAndDelivers(EmptyFetches)(m)
+		}, 0, NotChecked},
 		"an empty fetch follows":              {fetchesAndDelivers(EmptyFetches), 0, OK},
 		"a fetch with an error proves little": {fetchesAndDelivers(notLeader), 0, NotChecked},
 	} {
@@ -65,11 +81,7 @@ func TestOutageAfterAnIdlePeriod(t *testing.T) {
 			a := read(t, New(ledger.Options{}), l.Lines())
 			var facts ledger.ExternalFacts
 			if c.arrivedAt > 0 {
-				facts = standing{at: 270, start: 1010, end: 1010}.brokers(m)
-				log := facts.Brokers.Groups["billing"].Partitions[0].Log
-				for i, age := range sharelag.Ages {
-					log.Arrived[i] = map[bool]int64{true: 10}[275-age.Seconds() < c.arrivedAt]
-				}
+				facts = withTenArrivals(m, standing{at: 270, start: 1010, end: 1010}, c.arrivedAt)
 			}
 			if times := a.OffsetLookupTimes(); !slices.ContainsFunc(times, Time(260).Equal) {
 				t.Errorf("the brokers would be asked for %v, want also 10 s before the end of the outage", times)
@@ -182,4 +194,91 @@ func TestLogEndsWithTheStartOfAnOutage(t *testing.T) {
 			expectSucceeds(t, reportOn(l.String(), ledger.Options{}, ledger.ExternalFacts{}), c.want)
 		})
 	}
+}
+
+func TestEmptyFetchesAtAFormerLeaderExcuseNoOutage(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		hasMoved, haveRecordsArrived bool
+		want                         CheckResult
+	}{
+		"the partition stays":         {false, false, OK},
+		"its leader has moved":        {true, false, NotChecked},
+		"the brokers know of records": {false, true, NotChecked},
+	} {
+		t.Run(name, func(t *testing.T) {
+			l := thousandAccepted()
+			m := l.Member("pod-a")
+			m.Requests(200, 500, 600, EmptyFetches)
+			if c.hasMoved {
+				m.Requests(150, 150, 1, refused("ShareFetch", 6, "NOT_LEADER_OR_FOLLOWER", true))
+			}
+			m.Control(201, `"kind":"unreachable","reason":"one_broker","detail":"kafka-2.kafka:9092","from":`+m.Stamp(200))
+
+			var facts ledger.ExternalFacts
+			if c.haveRecordsArrived {
+				facts = withTenArrivals(m, standing{at: 500, start: 1000, lag: 10, end: 1010}, 210)
+			}
+			expectSucceeds(t, reportOn(l.String(), ledger.Options{}, facts), c.want)
+		})
+	}
+}
+
+func TestOutageOfTheBrokerOfAPartitionThatIsLongIdle(t *testing.T) {
+	t.Parallel()
+	for name, o := range map[string]ledger.Options{
+		"the whole log": {}, "a period": {Since: Time(250)}, "a window": {Window: 5 * time.Minute},
+	} {
+		t.Run(name, func(t *testing.T) {
+			l := thousandAccepted()
+			m := l.Member("pod-a")
+			m.Requests(110, 400, 580, EmptyFetches)
+			addOutage(m, "one_broker", 400, 0)
+			m.Partition = 1
+			m.Broker = 2
+			newTraffic(1).work(m, 0, 600, 1, 10, 0)
+			expectSucceeds(t, reportOn(l.String(), o, ledger.ExternalFacts{}), NotChecked)
+		})
+	}
+}
+
+func TestOutageEndsWithAGracefulShutdown(t *testing.T) {
+	t.Parallel()
+	l, next := thousandAccepted(), new(Log)
+	addOutage(l.Member("pod-a"), "all_brokers", 100, 0)
+	l.Control("pod-a", 140, `"kind":"stop"`)
+	next.Control("pod-a", 5000, `"kind":"start"`)
+	(&traffic{rng: newTraffic(1).rng, next: 1000}).work(next.Member("pod-a"), 5001, 5100, 1, 10, 0)
+
+	log := l.String() + strings.ReplaceAll(next.String(), "pod-a/1", "pod-a/2")
+	expectSucceeds(t, reportOn(log, ledger.Options{Since: Time(4000)}, ledger.ExternalFacts{}), OK)
+}
+
+func TestRecordsOfALaterResetHaveNotWaitedInAnOutage(t *testing.T) {
+	t.Parallel()
+	l := thousandAccepted()
+	m := l.Member("pod-a")
+	m.Requests(110, 199, 180, EmptyFetches)
+	addOutage(m, "one_broker", 200, 270)
+	m.Requests(272, 330, 116, EmptyFetches)
+	m.Deliver(400, 0, 999, 1).Ack(401, "accept")
+
+	r := reportOn(l.String(), ledger.Options{}, standing{at: 405, start: 1000, end: 1000}.brokers(m))
+	if found := ofKind(r, Broker); len(found) > 0 {
+		t.Errorf("got %+v, want no finding about the brokers", found)
+	}
+}
+
+func TestMergedBurstsExcuseNoOutage(t *testing.T) {
+	t.Parallel()
+	l := new(Log)
+	m := l.Member("pod-a")
+	for i := range int64(40) {
+		m.Deliver(float64(100*i), i, i, 1).Ack(float64(100*i)+0.5, "accept")
+	}
+	addOutage(m, "one_broker", 210, 299)
+
+	a := New(ledger.Options{})
+	a.Limits.Bursts = 10
+	expectSucceeds(t, read(t, a, l.Lines()).Snapshot(ledger.ExternalFacts{}), NotChecked)
 }

@@ -2,7 +2,10 @@ package ledger
 
 import (
 	"hash/maphash"
+	"slices"
+	"unique"
 
+	"github.com/ackproxy/ackproxy/internal/inspect/limitlog"
 	"github.com/ackproxy/ackproxy/internal/util/micros"
 	"github.com/ackproxy/ackproxy/internal/util/ranges"
 )
@@ -16,6 +19,7 @@ const (
 	noFetch       fetchResult = iota
 	otherResponse             // it shows that the broker responds, and nothing about the records
 	emptyFetch
+	leaderMoved // later fetches of the session may lack a partition that it had
 )
 
 // fetchMargin is how many seconds before and after a response get its result, so that neighbours join.
@@ -72,6 +76,32 @@ func (v *View) hasEmptyFetchBetween(from micros.Time, before, after *deliveryBur
 	if after != nil {
 		during.To = after.from.Add(-minPause)
 	}
-	return (before != nil && v.bestFetchResult(before.last, during) == emptyFetch) ||
-		(after != nil && v.bestFetchResult(after.first, during) == emptyFetch)
+	if after != nil && v.hasEmptyFetch(after.first, during) {
+		return true
+	}
+	return before != nil && v.hasEmptyFetch(before.last, during) &&
+		v.bestFetchResult(before.last, Span{From: before.to.Add(fetchMargin), To: during.To}) != leaderMoved
+}
+
+// hasEmptyFetch is false under a pause or a limit, which can empty a fetch, too.
+func (v *View) hasEmptyFetch(in session, during Span) bool {
+	isLimiting := func(l *limitlog.Limit) bool {
+		return l.From <= during.To && (l.State == limitlog.Active || l.To >= during.From)
+	}
+	return v.bestFetchResult(in, during) == emptyFetch &&
+		!slices.ContainsFunc(v.LimitsByGroup[in.Member.Group], isLimiting)
+}
+
+// groupAtBroker has the address of the broker.
+type groupAtBroker struct{ group, upstream string }
+
+func (s *Stream) recordEmptyFetch(key groupAtBroker, at micros.Time) {
+	known, isKnown := s.lastEmptyFetches[key]
+	if at <= known || (!isKnown && len(s.lastEmptyFetches) >= maxServedGroups) {
+		return
+	}
+	if s.lastEmptyFetches == nil {
+		s.lastEmptyFetches = map[groupAtBroker]micros.Time{}
+	}
+	s.lastEmptyFetches[unique.Make(key).Value()] = at // Make copies the strings
 }

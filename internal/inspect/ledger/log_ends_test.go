@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ackproxy/ackproxy/internal/kafka/sharelag"
 	"github.com/ackproxy/ackproxy/internal/testkit/logtest"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
@@ -83,21 +84,46 @@ func TestLastDeliveryOfARunThatWasReplacedUnreported(t *testing.T) {
 
 func TestRecordAtAnUnknownLimit(t *testing.T) {
 	t.Parallel()
+	fetches := func(m logtest.Consumer) { m.Requests(30, 35, 10, logtest.EmptyFetches) }
 	for name, c := range map[string]struct {
-		fetchesFrom float64
-		want        Balance
+		then    func(logtest.Consumer)
+		brokers *sharelag.Snapshot
+		want    Balance
 	}{
-		"a later fetch is empty": {30, lost},
-		"a fetch in that moment": {3, waiting},
+		"a later fetch is empty":      {fetches, nil, lost},
+		"the brokers have settled it": {fetches, survey(40, 1, 0, 1), lost},
+		"the brokers still have it":   {fetches, survey(40, 0, 1, 1), waiting},
+		"a fetch in that moment":      {func(m logtest.Consumer) { m.Requests(3, 8, 10, logtest.EmptyFetches) }, nil, waiting},
+		"the leader has moved": {func(m logtest.Consumer) {
+			m.Requests(2.6, 2.6, 1, `"api":"ShareFetch","confirmed":true,"error_code":6`)
+			fetches(m)
+		}, nil, waiting},
+		"another proxy was killed": {func(m logtest.Consumer) {
+			other := m.Member("pod-b")
+			other.Deliver(1, 1, 1, 1).Ack(1.5, "gap")
+			other.Crash(20)
+			fetches(m)
+		}, nil, Balance{Unknown: 1, NoRecord: 1}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			l := &logtest.Log{LimitSource: event.LimitAssumed}
 			m := l.Member("pod-a")
 			deliverAgain(m, 0, 0, 2).Ack(2.5, "release")
-			m.Requests(c.fetchesFrom, c.fetchesFrom+5, 10, logtest.EmptyFetches)
-			expectBalance(t, viewOf(t, l, Options{}, ExternalFacts{}), c.want)
+			c.then(m)
+			expectBalance(t, viewOf(t, l, Options{}, ExternalFacts{Brokers: c.brokers}), c.want)
 		})
 	}
+}
+
+func TestHoleAtTheEndOfAReplacedRun(t *testing.T) {
+	t.Parallel()
+	l, next := new(logtest.Log), new(logtest.Log)
+	m := l.Member("pod-a")
+	m.Deliver(1, 0, 9, 1).Ack(2, "accept")
+	m.Deliver(20, 20, 29, 1).Ack(20.5, "accept")
+	next.Control("pod-a", 300, `"kind":"start"`)
+	lines := append(l.Lines(), strings.Replace(next.String(), "pod-a/1", "pod-a/2", 1))
+	expectBalance(t, readLines(t, New(Options{}), lines).View(ExternalFacts{}), Balance{Accepted: 20, Unseen: 10})
 }
 
 func TestAcceptOnTheNextConnection(t *testing.T) {

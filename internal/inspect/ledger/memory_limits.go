@@ -26,7 +26,7 @@ type Usage struct {
 	Runs         int // runs in histories, 24 bytes
 	Marks        int // runs of markers, dead letters and releases, about 24 bytes
 	Stamps       int // runs of the stamps of settling deliveries, 56 bytes
-	Bursts       int // 72 bytes
+	Bursts       int // 96 bytes
 	SequenceRuns int // runs of sequence numbers, 24 bytes
 }
 

@@ -26,7 +26,10 @@ type deliveryBurst struct {
 	deliveries      int64
 	lowest, highest int64 // offsets
 	firstSize       int64 // records in its first delivery
+	firstOffset     int64 // the lowest offset of its first delivery
 	first, last     session
+
+	longestMergedPause micros.Duration // see mergeBurstsAcrossShortPauses
 }
 
 // session is a member at a broker.
@@ -42,7 +45,9 @@ func (b *deliveryBurst) merge(later *deliveryBurst) {
 	}
 	if later.to == b.from {
 		b.firstSize += later.firstSize
+		b.firstOffset = min(b.firstOffset, later.firstOffset)
 	}
+	b.longestMergedPause = max(b.longestMergedPause, later.longestMergedPause, later.from.Sub(b.to))
 	if later.to >= b.to {
 		b.to = later.to
 		b.last = later.last
@@ -61,14 +66,15 @@ func (l *Ledger) addToDeliveryBursts(b *Batch, delivery *deliveryRange) {
 	p := delivery.partition
 	in := session{Member: b.Member, Broker: p.leader}
 	one := deliveryBurst{
-		from:       b.Acquired,
-		to:         b.Acquired,
-		deliveries: 1,
-		lowest:     delivery.first,
-		highest:    delivery.last,
-		firstSize:  delivery.size(),
-		first:      in,
-		last:       in,
+		from:        b.Acquired,
+		to:          b.Acquired,
+		deliveries:  1,
+		lowest:      delivery.first,
+		highest:     delivery.last,
+		firstSize:   delivery.size(),
+		firstOffset: delivery.first,
+		first:       in,
+		last:        in,
 	}
 
 	i := p.countBurstsStartedBy(one.from) - 1

@@ -61,6 +61,9 @@ func (l *Ledger) applyRequestsEvent(e *story.Event, s *Stream) {
 		result := otherResponse
 		if empty {
 			result = emptyFetch
+			s.recordEmptyFetch(groupAtBroker{group: e.Target.Group, upstream: e.Target.Upstream}, at)
+		} else if slices.Contains(leaderMoveErrors, r.ErrorCode) {
+			result = leaderMoved
 		}
 		l.recordFetchActivity(sessionHash(e.Target.Group, e.Actor.MemberID, brokerIDOf(e)), from, at, result)
 	}

@@ -2,6 +2,7 @@ package ledger
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
@@ -230,5 +231,53 @@ func TestReleaseBeforeADelivery(t *testing.T) {
 			}
 			expectBalance(t, viewOf(t, l, Options{}, ExternalFacts{}), want)
 		})
+	}
+}
+
+func TestLateResponseOfAFormerLeaderIsNoReset(t *testing.T) {
+	t.Parallel()
+	for ackType, want := range map[string]Balance{"reject": lost, "accept": accepted} {
+		t.Run(ackType, func(t *testing.T) {
+			l := new(logtest.Log)
+			atFormerLeader, atNewLeader := l.Member("gateway"), l.Member("gateway")
+			atNewLeader.ID += "+"
+			atNewLeader.Broker = 2
+			atNewLeader.Deliver(10, 0, 0, 1).Ack(10.2, ackType)
+			atFormerLeader.Deliver(11, 0, 0, 1).Lapse(11.5, event.ReasonLeaderChanged)
+			expectClass(t, l, want)
+		})
+	}
+}
+
+// Each delivery passes one of three sidecars, whose logs are read one after the other.
+func TestResetAcrossSidecars(t *testing.T) {
+	t.Parallel()
+	type ending struct {
+		count   int
+		ackType string
+		want    Balance
+	}
+
+	endings := []ending{
+		{1, "accept", accepted}, {3, "accept", accepted}, {1, "reject", lost}, {3, "reject", lost},
+		{logtest.Limit, "release", lost}, {1, "release", waiting}, {2, "release", waiting},
+	}
+	random := rand.New(rand.NewPCG(1, 2))
+	for range 500 {
+		first, second := endings[random.IntN(len(endings))], endings[random.IntN(len(endings))]
+		logs := []*logtest.Log{{}, {}, {}}
+		for i, life := range []ending{first, second} {
+			for count := 1; count <= life.count; count++ {
+				sidecar, at := random.IntN(len(logs)), float64(100*i+count)
+				ackType := map[bool]string{true: life.ackType, false: "release"}[count == life.count]
+				logs[sidecar].Member(fmt.Sprint("pod-", sidecar)).Deliver(at, 0, 0, count).Ack(at+0.5, ackType)
+			}
+		}
+
+		lines := slices.Concat(logs[0].Lines(), logs[1].Lines(), logs[2].Lines())
+		expectBalance(t, readLines(t, New(Options{}), lines).View(ExternalFacts{}), second.want)
+		if t.Failed() {
+			t.Fatalf("that was for %+v, a reset, and %+v", first, second)
+		}
 	}
 }

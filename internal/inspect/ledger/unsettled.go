@@ -101,8 +101,14 @@ func (v *View) addUnsettledRange(account *Account, b *Batch, delivery *deliveryR
 
 // addUnsettled keeps a delivery for the records that no later delivery has had.
 func (account *Account) addUnsettled(first, last int64, delivery unsettledDelivery) {
+	challenger := contender{
+		deliveryStamp:      delivery.stamp(),
+		isFinal:            delivery.isArchived(),
+		isFromFormerLeader: delivery.countRepeats,
+	}
+
 	for first <= last {
-		r := account.precedenceAt(first, last, delivery.stamp(), delivery.isArchived())
+		r := account.precedenceAt(first, last, challenger)
 		first = r.Last + 1
 		if r.Value == settlementDecides {
 			continue
@@ -308,13 +314,21 @@ func (v *View) hasGroupMovedPast(account *Account, r ranges.Run[unsettledDeliver
 	return account.AdvancedAt > due || (v.QueriedAt > due && account.brokerReportsSettled(r.Last))
 }
 
-// wasFetchedInVain reports whether a member with the partition got no record, well after some were given back.
-func (v *View) wasFetchedInVain(account *Account, returned *unsettledDelivery) bool {
-	if len(account.bursts) == 0 || v.LimitsByGroup[account.Topic.Group.Name] != nil { // a limit empties fetches, too
+// wasFetchedInVain reports whether a member with the partition got no record, well after some were given back, and the
+// brokers do not say that these still wait.
+func (v *View) wasFetchedInVain(account *Account, r ranges.Run[unsettledDelivery]) bool {
+	if len(account.bursts) == 0 || (account.firstSnapshot.HasLag() && !account.brokerReportsSettled(r.Last)) {
 		return false
 	}
 	lastBurst := &account.bursts[len(account.bursts)-1]
-	return v.hasEmptyFetchBetween(max(returned.endedAt.Add(noticeDelay), lastBurst.to), lastBurst, nil)
+	return v.hasEmptyFetchBetween(max(r.Value.endedAt.Add(noticeDelay), lastBurst.to), lastBurst, nil)
+}
+
+// isGoneByEmptyFetch is wasFetchedInVain, if the logs also cannot have missed a further delivery.
+func (v *View) isGoneByEmptyFetch(account *Account, r ranges.Run[unsettledDelivery]) bool {
+	t := account.Topic
+	return v.wasFetchedInVain(account, r) && v.causeOfUnknownState(t, &r.Value) == story.NoCause &&
+		!v.mayRunHaveDiedSince(t, r.Value.endedAt)
 }
 
 // isSettledWithoutEvent reports whether the brokers call records settled, and a further delivery of them would be in
@@ -326,37 +340,6 @@ func (v *View) isSettledWithoutEvent(account *Account, r ranges.Run[unsettledDel
 	settledAtBroker := v.QueriedAt > due && account.brokerReportsSettled(r.Last)
 	return logged && settledAtBroker && v.causeOfUnknownState(account.Topic, &r.Value) != story.EventsMissing &&
 		!v.mayRunHaveDiedSince(account.Topic, r.Value.endedAt)
-}
-
-// mayRunHaveDiedSince reports whether a proxy of a topic's group may have lost its last events after a time, although
-// no event says so. A kill is reported only by a next run that finds the disk, or the file.
-func (v *View) mayRunHaveDiedSince(t *Topic, since micros.Time) bool {
-	for _, run := range v.runsWithoutEnd(t) {
-		if run.Last.Add(maxIdleEventGap) < since {
-			continue
-		}
-
-		// A run with a member logs its fetches, if nothing else.
-		hasMember := slices.ContainsFunc(v.ByGroup[t.Group.Name], func(m *Member) bool {
-			return m.Origin == run && !v.IsGone(m)
-		})
-		isOverdue := run.Last < since.Add(noticeDelay) || run.Last.Add(maxIdleEventGap) < v.End
-		if _, next := v.neighbouringRunsOf(run); next != nil || (hasMember && isOverdue) {
-			return true
-		}
-	}
-	return false
-}
-
-// runsWithoutEnd returns the runs that have served the group of a topic, and of which no event reports a stop or a kill.
-func (v *View) runsWithoutEnd(t *Topic) (runs []*Stream) {
-	for _, s := range v.Streams {
-		hasServed := s.served.has(t.Group.Name) || s.waited.has(t.Group.Name)
-		if hasServed && !s.Stopped && !s.Killed && !s.killedLater {
-			runs = append(runs, s)
-		}
-	}
-	return runs
 }
 
 // classifyUnloggedLosses returns the classifications for records that their proxy could not know to be lost. Their
@@ -408,7 +391,8 @@ func (v *View) classifyUnloggedLosses() (all []rangeOutcome) {
 				case int64(last.deliveryCount) == brokerLimit &&
 					(v.Options.Window == 0 || v.End > last.endedAt.Add(noticeDelay)):
 					// a dead letter may follow
-				case mayBeAtUnknownLimit && allLogs && (v.hasGroupMovedPast(account, r) || v.wasFetchedInVain(account, &last)):
+				case mayBeAtUnknownLimit && allLogs &&
+					(v.hasGroupMovedPast(account, r) || v.isGoneByEmptyFetch(account, r)):
 					// Without the brokers, the highest count is the limit only if no other log can have the next
 					// delivery.
 					found.assumedLimit = int(last.deliveryCount)

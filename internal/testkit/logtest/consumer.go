@@ -76,14 +76,15 @@ func (c Consumer) addMemberEvent(typ string, at, took float64, rest string) {
 }
 
 func (c Consumer) actorAndTargetJSON() string {
+	broker := cmp.Or(c.Broker, 1)
 	topic := jsonString(c.Topic)
 	if c.WithoutTopicName {
 		topic = "null"
 	}
 	return fmt.Sprintf(`"actor":{"principal":%s,"principal_source":"sasl:SCRAM-SHA-512","verified_by":"broker","address":"%s:55832",`+
-		`"address_source":"socket","claimed":{"client_id":%s,"software":"apache-kafka-java/4.4.0"},"member_id":%s},"target":{"broker_id":%d,"upstream":"kafka-1.kafka:9092",`+
+		`"address_source":"socket","claimed":{"client_id":%s,"software":"apache-kafka-java/4.4.0"},"member_id":%s},"target":{"broker_id":%d,"upstream":"kafka-%d.kafka:9092",`+
 		`"group":%s,"topic":%s,"topic_id":%s,"topic_name_from":"metadata-cache","partition":%d},`,
-		jsonString(c.Principal), c.Host, jsonString(c.Client), jsonString(c.ID), cmp.Or(c.Broker, 1),
+		jsonString(c.Principal), c.Host, jsonString(c.Client), jsonString(c.ID), broker, broker,
 		jsonString(c.Group), topic, jsonString(TopicID(c.Topic)), c.Partition)
 }
 

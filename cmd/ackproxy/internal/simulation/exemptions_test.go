@@ -3,21 +3,26 @@ package simulation
 import (
 	"bytes"
 	"encoding/json"
+	"maps"
 	"slices"
 	"time"
 )
 
 // This file has all cases in which the judge does not demand the truth, each because no reader can know it.
 
-// isInPeriod reports whether a report must cover a time. Without the brokers, it says that it ends with its log.
+// isInPeriod reports whether a report must cover a time. Without the brokers, it ends with its log, and says so.
 func (j *judge) isInPeriod(at time.Duration) bool {
-	end := j.query.At
-	if j.query.BrokerFlags == nil {
-		end = min(end, j.To.Sub(j.Start))
-	}
 	// The broker's state is read each second, and an event has the time of its request.
 	const uncertainty = 2 * time.Second
-	return j.query.Since+uncertainty <= at && at <= end
+	if at < j.query.Since+uncertainty || at > j.query.At {
+		return false
+	}
+	if j.query.BrokerFlags != nil || at <= j.To.Sub(j.Start) {
+		return true
+	}
+	return slices.ContainsFunc(slices.Collect(maps.Values(j.lastLoggedDeliveries())), func(logged time.Duration) bool {
+		return logged >= at
+	})
 }
 
 // hasWorkInPeriod reports whether a check has anything to go by. An idle period is "not checked".
@@ -47,14 +52,15 @@ func (j *judge) mayKeepOldEnding(id recordID, r *record, hadEnding bool) bool {
 	if !hadEnding || !j.hasStepDuring(r.ReplayedAt-time.Second, r.ChangedAt+logDelay, pathFaults...) {
 		return false
 	}
-	topicLacksEvents := j.query.readsTopic() && j.hasStepDuring(r.ReplayedAt, j.At, stepWipe)
-	return topicLacksEvents || j.lastLoggedDelivery(id) < r.ReplayedAt-time.Second
+	topicLacksEvents := j.query.readsTopic() && j.hasStepDuring(r.ReplayedAt, j.At, stepWipe) &&
+		(j.hasFinding("log_incomplete") || j.hasFinding("unseen"))
+	return topicLacksEvents || j.lastLoggedDeliveries()[id] < r.ReplayedAt-time.Second
 }
 
-// lastLoggedDelivery returns the time of the last share.acquire event with a record.
-func (j *judge) lastLoggedDelivery(id recordID) time.Duration {
+// lastLoggedDeliveries returns the time of the last share.acquire event with each record.
+func (j *judge) lastLoggedDeliveries() map[recordID]time.Duration {
 	if j.loggedDeliveries != nil {
-		return j.loggedDeliveries[id]
+		return j.loggedDeliveries
 	}
 
 	j.loggedDeliveries = map[recordID]time.Duration{}
@@ -78,7 +84,7 @@ func (j *judge) lastLoggedDelivery(id recordID) time.Duration {
 			}
 		}
 	}
-	return j.loggedDeliveries[id]
+	return j.loggedDeliveries
 }
 
 // hasKillSince says that a run of report must not be judged if it has read the proxies' own files. A simulated kill

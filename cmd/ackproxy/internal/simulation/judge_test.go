@@ -35,7 +35,7 @@ type judge struct {
 	listed     map[recordID]listedRange
 	violations []violation
 
-	loggedDeliveries map[recordID]time.Duration // see lastLoggedDelivery
+	loggedDeliveries map[recordID]time.Duration // see lastLoggedDeliveries
 }
 
 // judgeLook returns one violation of each class. files are the logs of the proxies.
