@@ -2,6 +2,7 @@ package dlq
 
 import (
 	"context"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -156,5 +157,47 @@ func TestDeadLetterAwaitsNoPayloadInVain(t *testing.T) {
 		if len(v.DeadLetters) != 1 || v.DeadLetters[0].Spooled {
 			t.Errorf("%s: got %+v, want one dead letter that is produced at once", name, v.DeadLetters)
 		}
+	}
+}
+
+// Until its dead letter is saved, an archived record is lost with the process.
+func TestArchivedRecordsDoNotEachWaitForADeadSource(t *testing.T) {
+	t.Parallel()
+	const records = 100
+	r := newRig(t)
+	r.fill(records, kgo.NoCompression())
+	outage, endOutage := context.WithCancel(t.Context())
+	defer endOutage()
+	r.cluster.ControlKey(int16(kmsg.Fetch), func(kmsg.Request) (kmsg.Response, error, bool) {
+		r.cluster.KeepControl()
+		r.cluster.SleepControl(func() { <-outage.Done() })
+		return nil, nil, false
+	})
+	r.start(map[string]any{"source": r.address(), "infer": true})
+
+	for offset := int64(0); offset < records; offset += 2 {
+		lapse := r.lapse(offset, policy.DefaultDeliveryLimit)
+		lapse.Acquired[0].Last = offset + 1
+		lapse.Why = policy.BrokerClosed
+		r.policy.Lapsed(lapse)
+	}
+	testkit.Eventually(t, "all dead letters are saved", func() bool { return !r.policy.isWritingInBackground() })
+	endOutage()
+
+	r.expectPayloadKinds(slices.Repeat([]string{"refetched"}, records)...)
+}
+
+func TestOutageShortensOnlyTheNextFetches(t *testing.T) {
+	var outage sourceOutage
+	failed, other := policy.PartitionID{Index: 1}, policy.PartitionID{Index: 2}
+	now := time.Now()
+	before := outage.fetchTimeout(failed, now)
+	outage.addFailure(failed, now)
+
+	got := []time.Duration{before, outage.fetchTimeout(failed, now), outage.fetchTimeout(other, now),
+		outage.fetchTimeout(failed, now.Add(sourceOutageMemory))}
+	want := []time.Duration{archivedFetchTimeout, 0, outageFetchTimeout, archivedFetchTimeout}
+	if !slices.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
 	}
 }

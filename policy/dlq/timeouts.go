@@ -131,13 +131,12 @@ func (w *writeJob) extendDeadline(produceCtx context.Context) context.Context {
 }
 
 // startArchivedTimers starts the timers for an archived record. No lock and no client wait for it.
-func (w *writeJob) startArchivedTimers() (produceCtx context.Context, cancel context.CancelFunc) {
+func (w *writeJob) startArchivedTimers(fetchTimeout time.Duration) (produceCtx context.Context, cancel context.CancelFunc) {
 	produceTimeout := archivedChunkTimeout
 	if w.policy.outbox.Spool() != nil { // leave time for the spool
 		produceTimeout = min(w.policy.config.Budget, archivedChunkTimeout/4)
 	}
-	// leaves time to write if the source does not respond
-	return w.startTimers(w.policy.tasks.Context(), produceTimeout, archivedChunkTimeout/2, archivedChunkTimeout)
+	return w.startTimers(w.policy.tasks.Context(), produceTimeout, fetchTimeout, archivedChunkTimeout)
 }
 
 // startTimers sets the deadlines for producing, for fetching, and for everything.
