@@ -15,13 +15,18 @@ import (
 )
 
 const (
-	stateReplicasSetting = "share.coordinator.state.topic.replication.factor"
-	defaultStateReplicas = 3
+	stateReplicasSetting   = "share.coordinator.state.topic.replication.factor"
+	offsetsTopic           = "__consumer_offsets"
+	offsetsReplicasSetting = "offsets.topic.replication.factor"
+	defaultStateReplicas   = 3
 )
 
-// StateTopic is what a client can learn about the topic in which the brokers store the state of share groups. The
+// StateTopic is what a client can learn about a topic in which the brokers store the state of share groups. The
 // brokers create it for the first group. While they cannot, no member gets a partition.
 type StateTopic struct {
+	Name            string
+	ReplicasSetting string // the brokers' setting for Replicas
+
 	Exists    bool  // it is known to exist
 	IsMissing bool  // it is known not to exist
 	Brokers   int   // that are up; 0: unknown
@@ -29,13 +34,28 @@ type StateTopic struct {
 	Err       error // why its existence or Replicas could not be read
 }
 
-// DescribeStateTopic queries the brokers. It does not make them create the topic.
-func DescribeStateTopic(ctx context.Context, client *kgo.Client) (t StateTopic) {
+// DescribeStateTopic queries the brokers for __share_group_state. It describes __consumer_offsets, which has the members
+// of the groups, instead if only that topic lacks brokers. It does not make the brokers create a topic.
+func DescribeStateTopic(ctx context.Context, client *kgo.Client) StateTopic {
+	state := describeTopic(ctx, client, stateTopic, stateReplicasSetting)
+	if state.Exists || state.Replicas == 0 || state.MayLackBrokers() {
+		return state
+	}
+	offsets := describeTopic(ctx, client, offsetsTopic, offsetsReplicasSetting)
+	if offsets.Replicas > 0 && offsets.MayLackBrokers() {
+		return offsets
+	}
+	return state
+}
+
+func describeTopic(ctx context.Context, client *kgo.Client, name, replicasSetting string) StateTopic {
+	t := StateTopic{Name: name, ReplicasSetting: replicasSetting}
 	request := kmsg.NewPtrMetadataRequest()
-	request.Topics = []kmsg.MetadataRequestTopic{{Topic: new(stateTopic)}}
+	request.Topics = []kmsg.MetadataRequestTopic{{Topic: &name}}
 	response, err := request.RequestWith(ctx, client)
 	if err != nil || len(response.Topics) != 1 || len(response.Brokers) == 0 {
-		return StateTopic{Err: cmp.Or(err, errors.New("the metadata is incomplete"))}
+		t.Err = cmp.Or(err, errors.New("the metadata is incomplete"))
+		return t
 	}
 
 	t.Brokers = len(response.Brokers)
@@ -50,8 +70,8 @@ func DescribeStateTopic(ctx context.Context, client *kgo.Client) (t StateTopic) 
 	}
 
 	broker := strconv.Itoa(int(response.Brokers[0].NodeID))
-	config, err := kafkaclient.Configs(ctx, client, kmsg.ConfigResourceTypeBroker, broker, stateReplicasSetting)
-	t.Replicas = int(Config(config).Number(stateReplicasSetting))
+	config, err := kafkaclient.Configs(ctx, client, kmsg.ConfigResourceTypeBroker, broker, replicasSetting)
+	t.Replicas = int(Config(config).Number(replicasSetting))
 	t.Err = cmp.Or(t.Err, err)
 	return t
 }
@@ -68,16 +88,16 @@ func (t StateTopic) MayLackBrokers() bool {
 func (t StateTopic) DescribeNeed() string {
 	if t.Replicas == 0 {
 		return fmt.Sprintf("it needs %d brokers unless %s is lower, and the cluster has %d",
-			defaultStateReplicas, stateReplicasSetting, t.Brokers)
+			defaultStateReplicas, t.ReplicasSetting, t.Brokers)
 	}
-	return fmt.Sprintf("it needs %d brokers (%s), and the cluster has %d", t.Replicas, stateReplicasSetting, t.Brokers)
+	return fmt.Sprintf("it needs %d brokers (%s), and the cluster has %d", t.Replicas, t.ReplicasSetting, t.Brokers)
 }
 
 // explainMissingStateTopic says why the state topic does not exist. It returns "" if the topic exists, if that is
 // unknown, or if a new cluster is still creating it.
 func explainMissingStateTopic(ctx context.Context, client *kgo.Client) string {
 	if t := DescribeStateTopic(ctx, client); t.IsMissing && t.MayLackBrokers() {
-		return stateTopic + " does not exist: " + t.DescribeNeed()
+		return t.Name + " does not exist: " + t.DescribeNeed()
 	}
 	return ""
 }

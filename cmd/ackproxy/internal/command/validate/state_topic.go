@@ -13,22 +13,27 @@ import (
 	"github.com/ackproxy/ackproxy/internal/kafka/sharelag"
 )
 
-const stateTopicSubject = "state topic __share_group_state"
+const shareStateTopic = "__share_group_state"
+
+func stateTopicSubject(name string) string { return "state topic " + name }
 
 // reportStateTopic says whether the brokers of the share groups have their state topic, or can create it. It returns no
 // report if all is well.
 func reportStateTopic(topic sharelag.StateTopic) []readerReport {
-	const remedy = " (add brokers, or set share.coordinator.state.topic.replication.factor and " +
-		"share.coordinator.state.topic.min.isr to at most their number)"
+	settings := topic.ReplicasSetting
+	if topic.Name == shareStateTopic {
+		settings += " and share.coordinator.state.topic.min.isr"
+	}
+	remedy := " (add brokers, or set " + settings + " to at most their number)"
 
 	switch {
 	case topic.CannotBeCreated():
 		problem := "no share consumer gets a partition, because the topic does not exist: " + topic.DescribeNeed()
-		return []readerReport{newReaderReport(stateTopicSubject, errors.New(problem+remedy))}
+		return []readerReport{newReaderReport(stateTopicSubject(topic.Name), errors.New(problem+remedy))}
 	case topic.Err == nil:
 		return nil
 	case topic.Brokers == 0:
-		return stateTopicNotChecked(topic.Err.Error())
+		return stateTopicNotChecked(topic.Name, topic.Err.Error())
 	case !topic.MayLackBrokers():
 		return nil
 	}
@@ -39,12 +44,12 @@ func reportStateTopic(topic sharelag.StateTopic) []readerReport {
 	} else if errors.Is(topic.Err, kerr.ClusterAuthorizationFailed) {
 		cause = "this user may not read the brokers' settings"
 	}
-	return stateTopicNotChecked(cause + ". Share consumers get no partition until the topic exists: " +
+	return stateTopicNotChecked(topic.Name, cause+". Share consumers get no partition until the topic exists: "+
 		topic.DescribeNeed())
 }
 
-func stateTopicNotChecked(cause string) []readerReport {
-	r := newReaderReport(stateTopicSubject, nil)
+func stateTopicNotChecked(name, cause string) []readerReport {
+	r := newReaderReport(stateTopicSubject(name), nil)
 	r.unchecked = true
 	r.Notes = []string{"not checked: " + cause}
 	return []readerReport{r}
@@ -64,13 +69,13 @@ func checkUpstreamStateTopic(ctx context.Context, c config.Config, brokers []bro
 	}
 
 	isConnected := false
-	reports := connectAndCheck(ctx, stateTopicSubject, cluster,
+	reports := connectAndCheck(ctx, stateTopicSubject(shareStateTopic), cluster,
 		func(ctx context.Context, client *kgo.Client) []readerReport {
 			isConnected = true
 			return reportStateTopic(sharelag.DescribeStateTopic(ctx, client))
 		})
 	if !isConnected { // that says nothing about the topic
-		reports = stateTopicNotChecked(reports[0].Problems[0])
+		reports = stateTopicNotChecked(shareStateTopic, reports[0].Problems[0])
 	}
 	if len(reports) == 0 {
 		return nil

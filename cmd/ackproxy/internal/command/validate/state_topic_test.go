@@ -18,7 +18,9 @@ const stateTopic = "__share_group_state"
 // shareCluster describes a cluster with an audit topic.
 type shareCluster struct {
 	brokers, replicas         int
+	offsetsReplicas           int
 	hasStateTopic             bool
+	hasOffsetsTopic           bool
 	hidesTopic, hidesSettings bool
 	isOnlyStorage             bool // it has no topic for a share group
 }
@@ -30,6 +32,9 @@ func (c shareCluster) start(t *testing.T) (address string) {
 	}
 	if c.hasStateTopic {
 		topics = append(topics, stateTopic)
+	}
+	if c.hasOffsetsTopic {
+		topics = append(topics, "__consumer_offsets")
 	}
 	cluster := testkit.Broker(t, kfake.NumBrokers(c.brokers), kfake.SeedTopics(1, topics...))
 
@@ -52,6 +57,7 @@ func (c shareCluster) start(t *testing.T) (address string) {
 		} else {
 			resource.Configs = []kmsg.DescribeConfigsResponseResourceConfig{
 				{Name: "share.coordinator.state.topic.replication.factor", Value: new(fmt.Sprint(c.replicas))},
+				{Name: "offsets.topic.replication.factor", Value: new(fmt.Sprint(max(1, c.offsetsReplicas)))},
 			}
 		}
 		response := request.ResponseKind().(*kmsg.DescribeConfigsResponse)
@@ -84,6 +90,17 @@ func TestOnlineChecksTheStateTopic(t *testing.T) {
 			if r.Status != c.status || !strings.Contains(r.Out, c.want) || isMentioned != (c.want != "") {
 				t.Errorf("%+v, %s: got %+v, want status %d and %q", c.cluster, form, r, c.status, c.want)
 			}
+		}
+	}
+}
+
+func TestOnlineChecksTheOffsetsTopicToo(t *testing.T) {
+	for _, exists := range []bool{false, true} {
+		address := shareCluster{brokers: 1, replicas: 1, offsetsReplicas: 3, hasOffsetsTopic: exists}.start(t)
+		r := clitest.InProcess(t, "validate", "--online", "--bootstrap-server", address)
+		isAdvised := strings.Contains(r.Out, "set offsets.topic.replication.factor to at most")
+		if (r.Status == 0) != exists || isAdvised == exists {
+			t.Errorf("the topic exists: %t: got %+v", exists, r)
 		}
 	}
 }
