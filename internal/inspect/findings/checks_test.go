@@ -569,3 +569,24 @@ func TestLagOfSettledRecordsIsNotOK(t *testing.T) {
 			got, r.Topics[0].Reasons[KeepsUp])
 	}
 }
+
+// A broker reports no error for a record that it has archived.
+func TestLateAcceptAtALimitThatOnlyTheBrokersKnow(t *testing.T) {
+	t.Parallel()
+	l := &Log{Lock: 10}
+	m := l.Member("pod-a")
+	m.Deliver(1, 0, 4, 1).Ack(2, "release")
+	m.Deliver(3, 0, 4, 2).Ack(20, "accept", Accepted)
+	w := newTraffic(1)
+	w.next = 5
+	w.work(m, 21, 60, 1, 5, 0)
+	log := strings.ReplaceAll(l.String(), `"limit_source":"broker"`, `"limit_source":"assumed"`)
+
+	for limit, want := range map[string]CheckResult{"2": Found, "5": NotChecked} {
+		group := &sharelag.Group{Config: sharelag.Config{sharelag.DeliveryLimit: limit}}
+		facts := ledger.ExternalFacts{Brokers: &sharelag.Snapshot{Groups: map[string]*sharelag.Group{"billing": group}}}
+		if r := reportOn(log, ledger.Options{}, facts); r.Checks[Accounted] != want {
+			t.Errorf("limit %s: accounted is %s, want %s: %q", limit, r.Checks[Accounted], want, brief(r))
+		}
+	}
+}

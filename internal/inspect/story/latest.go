@@ -229,7 +229,10 @@ func (l *Latest) resultAfterDeliveryLimit(scope *Scope) Result {
 	r := Result{State: l.state, Cause: l.cause}
 	known := l.flags&flagLimitFromBroker != 0
 	isLimitRefuted := !known && scope.HighestCount > int(l.minDeliveryCount) && l.Count > 0
-	if !l.state.Waiting() || l.flags&flagRedelivers != 0 || isLimitRefuted {
+	// as in wasFinalDeliveryAckedLate, for a limit that only the brokers know
+	isFinalAckLate := l.cause == NotHeld && l.flags&flagLockExpired != 0 && !known &&
+		scope.Limit > 0 && int(l.Count) == scope.Limit
+	if (!l.state.Waiting() && !isFinalAckLate) || l.flags&flagRedelivers != 0 || isLimitRefuted {
 		return r
 	}
 
@@ -250,6 +253,7 @@ func (l *Latest) resultAfterDeliveryLimit(scope *Scope) Result {
 		return Result{State: Unknown, Cause: BrokerGone}
 	case last:
 		r.State = Archived
+		r.Cause = NoCause
 	}
 	return r
 }

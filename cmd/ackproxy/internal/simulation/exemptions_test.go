@@ -87,6 +87,36 @@ func (j *judge) lastLoggedDeliveries() map[recordID]time.Duration {
 	return j.loggedDeliveries
 }
 
+// mayLateAckHaveCounted reports whether the broker has reported no error for a late acknowledgement of a record, and
+// neither the log nor the query has the delivery limit. The record may be archived, or settled by that or another member.
+func (j *judge) mayLateAckHaveCounted(id recordID) bool {
+	if j.query.BrokerFlags != nil {
+		return false
+	}
+
+	type offsets struct{ First, Last int64 }
+	hasRecord := func(r offsets) bool { return r.First <= id.Offset && id.Offset <= r.Last }
+	for _, file := range j.files {
+		for line := range bytes.Lines(readFile(file)) {
+			if !bytes.Contains(line, []byte(`"late_ack"`)) || !bytes.Contains(line, []byte(`"limit_source":"assumed"`)) {
+				continue
+			}
+
+			var e struct {
+				Target  struct{ Partition int }
+				Ack     struct{ Asked []offsets }
+				Verdict struct{ State string }
+			}
+			check(json.Unmarshal(line, &e))
+			if e.Verdict.State == "accepted" && e.Target.Partition == id.Partition &&
+				slices.ContainsFunc(e.Ack.Asked, hasRecord) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 // hasKillSince says that a run of report must not be judged if it has read the proxies' own files. A simulated kill
 // changes these for a moment, unlike a real one.
 func (t *truth) hasKillSince(at time.Duration) bool {

@@ -118,7 +118,7 @@ func (j *judge) checkEndings() {
 		if r.isLost() && !isListed && !j.mayBeInGap(r) {
 			j.flagRecord("A: unlisted loss", id, r)
 		}
-		if isUndisturbed && isListed && listed.Kind != "lost" {
+		if isUndisturbed && isListed && listed.Kind != "lost" && !j.mayLateAckHaveCounted(id) {
 			j.flagRecord("A: "+listed.Kind+" with a whole log", id, r)
 		}
 		if r.State == stateAccepted {
