@@ -56,15 +56,23 @@ func AddTotal[K comparable](all map[K]*Total, key K, t *Total) {
 }
 
 func (l *ledgerState) addOutcomesToTotals(totals map[totalKey]*Total, classifications []rangeOutcome) {
-	for _, item := range classifications {
+	previous := map[totalKey]*rangeOutcome{}
+	for i, item := range classifications {
 		key := totalKey{Topic: item.partition.Topic, Kind: item.kind, Cause: item.cause, Client: item.member.Client}
 		if width := l.periodWidth(); width > 0 {
 			key.period = item.at.Truncate(width)
 		}
 
+		// Where a range is cut into pieces depends on the order in which the events were read.
+		newRanges := int64(1)
+		if p := previous[key]; p != nil && p.partition == item.partition && p.at == item.at && p.last+1 == item.first {
+			newRanges = 0
+		}
+		previous[key] = &classifications[i]
+
 		AddTotal(totals, key, &Total{
 			Records: item.last - item.first + 1,
-			Ranges:  1,
+			Ranges:  newRanges,
 			Since:   item.at,
 			Latest: recordExample{
 				Partition: item.partition,
