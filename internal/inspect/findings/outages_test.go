@@ -282,3 +282,20 @@ func TestMergedBurstsExcuseNoOutage(t *testing.T) {
 	a.Limits.Bursts = 10
 	expectSucceeds(t, read(t, a, l.Lines()).Snapshot(ledger.ExternalFacts{}), NotChecked)
 }
+
+func TestOutageOfOneSidecarIsNoPauseOfTheQueue(t *testing.T) {
+	t.Parallel()
+	for othersDeliver, want := range map[bool]string{true: "went on elsewhere", false: "paused for"} {
+		l := thousandAccepted()
+		addOutage(l.Member("pod-a"), "all_brokers", 101, 200)
+		if othersDeliver {
+			w := newTraffic(1)
+			w.next = 1000
+			w.work(l.Member("pod-b"), 101, 210, 1, 10, 0)
+		}
+		found := ofKind(reportOn(l.String(), ledger.Options{}, ledger.ExternalFacts{}), Broker)
+		if len(found) != 1 || !strings.Contains(strings.Join(found[0].Evidence, " "), want) {
+			t.Errorf("got %+v, want one finding with %q", found, want)
+		}
+	}
+}
