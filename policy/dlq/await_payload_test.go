@@ -201,3 +201,19 @@ func TestOutageShortensOnlyTheNextFetches(t *testing.T) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 }
+
+// In a shutdown, the spool fetches no payload.
+func TestQuickFailureSkipsNoLaterFetch(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.fill(2, kgo.NoCompression())
+	endOutage := r.failFetches(kerr.KafkaStorageError)
+	r.start(map[string]any{"source": r.address(), "infer": true})
+	r.policy.disableBackoff()
+	r.loseBrokerDuringLastDelivery()
+	r.expectPayloadKinds("unavailable")
+
+	endOutage()
+	r.policy.Lapsed(r.lapse(1, policy.DefaultDeliveryLimit))
+	r.expectPayloadKinds("unavailable", "refetched")
+}

@@ -22,7 +22,7 @@ type sourceOutage struct {
 	partitions  map[policy.PartitionID]time.Time
 }
 
-// fetchTimeout returns how long the payloads of a partition are worth waiting for. It is 0 if the spool should fetch them.
+// fetchTimeout returns how long the payloads of a partition are worth waiting for. With 0, the spool fetches them.
 func (o *sourceOutage) fetchTimeout(partition policy.PartitionID, now time.Time) time.Duration {
 	switch {
 	case now.Sub(o.lastFailure) >= sourceOutageMemory:

@@ -131,7 +131,9 @@ func (w *writeJob) extendDeadline(produceCtx context.Context) context.Context {
 }
 
 // startArchivedTimers starts the timers for an archived record. No lock and no client wait for it.
-func (w *writeJob) startArchivedTimers(fetchTimeout time.Duration) (produceCtx context.Context, cancel context.CancelFunc) {
+func (w *writeJob) startArchivedTimers(
+	fetchTimeout time.Duration,
+) (produceCtx context.Context, cancel context.CancelFunc) {
 	produceTimeout := archivedChunkTimeout
 	if w.policy.outbox.Spool() != nil { // leave time for the spool
 		produceTimeout = min(w.policy.config.Budget, archivedChunkTimeout/4)
