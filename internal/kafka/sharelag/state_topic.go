@@ -34,15 +34,16 @@ type StateTopic struct {
 	Err       error // why its existence or Replicas could not be read
 }
 
-// DescribeStateTopic queries the brokers for __share_group_state. It describes __consumer_offsets, which has the members
-// of the groups, instead if only that topic lacks brokers. It does not make the brokers create a topic.
+// DescribeStateTopic queries the brokers for __share_group_state. If only __consumer_offsets, which has the members of
+// the groups, may lack brokers, it describes that. It does not make the brokers create a topic.
 func DescribeStateTopic(ctx context.Context, client *kgo.Client) StateTopic {
 	state := describeTopic(ctx, client, stateTopic, stateReplicasSetting)
 	if state.Exists || state.Replicas == 0 || state.MayLackBrokers() {
 		return state
 	}
 	offsets := describeTopic(ctx, client, offsetsTopic, offsetsReplicasSetting)
-	if offsets.Replicas > 0 && offsets.MayLackBrokers() {
+	isUnread := offsets.Err != nil && offsets.Replicas == 0
+	if isUnread || (offsets.Replicas > 0 && offsets.MayLackBrokers()) {
 		return offsets
 	}
 	return state
