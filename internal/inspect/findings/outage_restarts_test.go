@@ -10,12 +10,17 @@ import (
 	. "github.com/ackproxy/ackproxy/internal/testkit/logtest"
 )
 
-// laterRun returns the log of a further run of pod-a. It reaches no broker until reachedAt, or until its stop.
 func laterRun(startedAt, reachedAt, stoppedAt float64) string {
+	return runOf("pod-a", 1000, startedAt, reachedAt, stoppedAt)
+}
+
+// runOf returns the log of a run that reaches no broker until reachedAt, or until its stop.
+func runOf(proxy string, firstOffset int64, startedAt, reachedAt, stoppedAt float64) string {
 	l := new(Log)
-	m := l.Member("pod-a")
+	m := l.Member(proxy)
 	status := func(at float64, noBroker bool) {
-		m.Control(at, fmt.Sprintf(`"kind":"status","status":{"started":%s,"no_broker":%t}`, m.Stamp(startedAt), noBroker))
+		const format = `"kind":"status","status":{"started":%s,"no_broker":%t}`
+		m.Control(at, fmt.Sprintf(format, m.Stamp(startedAt), noBroker))
 	}
 
 	m.Control(startedAt, `"kind":"start"`)
@@ -26,11 +31,11 @@ func laterRun(startedAt, reachedAt, stoppedAt float64) string {
 	if reachedAt > 0 {
 		status(reachedAt, false)
 		w := newTraffic(1)
-		w.next = 1000
+		w.next = firstOffset
 		w.work(m, reachedAt, stoppedAt-1, 1, 10, 0)
 	}
 	m.Control(stoppedAt, `"kind":"stop"`)
-	return strings.ReplaceAll(l.String(), "pod-a/1", fmt.Sprint("pod-a/", startedAt))
+	return strings.ReplaceAll(l.String(), proxy+"/1", fmt.Sprint(proxy, "/", startedAt))
 }
 
 // In each case, the first run delivers until the second 100, and stops at 105.
@@ -60,6 +65,28 @@ func TestRestartOfTheProxyExcusesNoOutage(t *testing.T) {
 			expectSucceeds(t, reportOn(l.String()+c.laterRuns, ledger.Options{}, ledger.ExternalFacts{}), c.want)
 		})
 	}
+}
+
+func TestSlowStartsOfARolloutAreNoOutage(t *testing.T) {
+	t.Parallel()
+	log := thousandAccepted().String()
+	for i := range 4 {
+		startedAt := float64(20 + 6*i)
+		log += runOf(fmt.Sprint("new-", i), int64(1000*(i+1)), startedAt, startedAt+8, 100)
+	}
+	expectSucceeds(t, reportOn(log, ledger.Options{}, ledger.ExternalFacts{}), OK)
+}
+
+func TestLateStartOfAnotherProxyHidesNoOutage(t *testing.T) {
+	t.Parallel()
+	l := thousandAccepted()
+	addOutage(l.Member("pod-a"), "all_brokers", 100, 140)
+	w := newTraffic(1)
+	w.next = 1000
+	w.work(l.Member("pod-a"), 140, 200, 1, 10, 0)
+	w.work(l.Member("pod-b"), 90, 130, 1, 10, 0)
+	log := l.String() + runOf("pod-b", w.next, 135, 170, 200)
+	expectSucceeds(t, reportOn(log, ledger.Options{}, ledger.ExternalFacts{}), Found)
 }
 
 func TestOutageThatIsOlderThanThePeriod(t *testing.T) {

@@ -49,7 +49,7 @@ const (
 	flagAcked                                     // the member has sent an Accept, a Release or a Reject
 	flagReleased                                  // it has sent a Release while it held the records
 	flagRenewed                                   // the broker has applied a Renew
-	flagAcceptedAfterClose                        // its connection had ended, and then an Accept within the lock got no error
+	flagAcceptedAfterClose                        // an Accept in time, but on a new connection, got no error
 	flagFinished                                  // no rule needs the range any more
 	// The flags below say what was counted, so that a second event does not count it again.
 	flagCountedEnd

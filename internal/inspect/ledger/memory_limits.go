@@ -288,7 +288,8 @@ func (l *Ledger) foldOldestIntoTotals(rangeCount, outcomeCount int) {
 
 	for _, item := range classifications {
 		if item.kind == OutcomeArchived && item.cause != CauseEndNotLogged {
-			l.recordDiscard(item.partition, item.first, item.last, newDeliveryStamp(item.member, item.at, item.deliveryCount))
+			stamp := newDeliveryStamp(item.member, item.at, item.deliveryCount)
+			l.recordDiscard(item.partition, item.first, item.last, stamp)
 		}
 		for r := range item.partition.History.Within(item.first, item.last) {
 			if item.kind == OutcomeRepeated {

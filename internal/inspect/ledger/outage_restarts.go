@@ -26,10 +26,23 @@ func (s *Stream) recordOutageSinceStart(at micros.Time, status *proxystatus.Stat
 	}
 }
 
-// mayBeSlowStart reports whether the outage is brief, and no proxy has logged it as one.
-func (o *SharedOutage) mayBeSlowStart() bool {
-	isLogged := slices.ContainsFunc(o.Parts, func(part ProxyOutage) bool { return !part.isFromStatus })
-	return !isLogged && o.Length() < MinTroubleDuration
+// lastingOutagesOfProxies returns the outage of each proxy, across its runs. It leaves out what may be a slow start: a
+// brief outage that the proxy has not logged as one.
+func (o *SharedOutage) lastingOutagesOfProxies() (joined []ProxyOutage) {
+	latest := map[string]int{} // index in joined, by proxy
+	for _, part := range o.Parts {
+		i, isKnown := latest[part.Proxy]
+		if !isKnown || !joined[i].Overlaps(part.Span) {
+			latest[part.Proxy] = len(joined)
+			joined = append(joined, part)
+			continue
+		}
+		joined[i].Span = joined[i].With(part.Span)
+		joined[i].isFromStatus = joined[i].isFromStatus && part.isFromStatus
+	}
+	return slices.DeleteFunc(joined, func(own ProxyOutage) bool {
+		return own.isFromStatus && own.Length() < MinTroubleDuration
+	})
 }
 
 // isOutageSinceStart reports whether a run has had an outage from its first attempt to connect.
@@ -53,7 +66,7 @@ func (s *Stream) lastResponseTime() (at micros.Time) {
 	return cmp.Or(at, s.Last)
 }
 
-// endOfOutageAtRunEnd returns until when an outage has certainly lasted that its run has not outlived.
+// endOfOutageAtRunEnd is for a run that has ended during an outage. That goes on if the next run starts in one.
 func (s *Stream) endOfOutageAtRunEnd(next *Stream) micros.Time {
 	followsAtOnce := next != nil && next.startedAt.Sub(s.Last) < MinTroubleDuration
 	if followsAtOnce && slices.ContainsFunc(next.outages, next.isOutageSinceStart) {

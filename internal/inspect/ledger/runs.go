@@ -25,7 +25,9 @@ func (l *ledgerState) findNeighbouringRuns() map[*Stream]neighbouringRuns {
 
 	all := map[*Stream]neighbouringRuns{}
 	for _, runs := range byProxy {
-		slices.SortFunc(runs, func(a, b *Stream) int { return cmp.Or(cmp.Compare(a.Last, b.Last), cmp.Compare(a.ID, b.ID)) })
+		slices.SortFunc(runs, func(a, b *Stream) int {
+			return cmp.Or(cmp.Compare(a.Last, b.Last), cmp.Compare(a.ID, b.ID))
+		})
 		for i, next := range runs[1:] {
 			if run := runs[i]; run.Last < next.startedAt {
 				all[run] = neighbouringRuns{previous: all[run].previous, next: next}

@@ -229,7 +229,7 @@ func (l *Latest) resultAfterDeliveryLimit(scope *Scope) Result {
 	r := Result{State: l.state, Cause: l.cause}
 	known := l.flags&flagLimitFromBroker != 0
 	isLimitRefuted := !known && scope.HighestCount > int(l.minDeliveryCount) && l.Count > 0
-	// as in wasFinalDeliveryAckedLate, for a limit that only the brokers know
+	// As in wasFinalDeliveryAckedLate, for a limit that only the brokers know. A higher count had another limit.
 	isFinalAckLate := l.cause == NotHeld && l.flags&flagLockExpired != 0 && !known &&
 		scope.Limit > 0 && int(l.Count) == scope.Limit
 	if (!l.state.Waiting() && !isFinalAckLate) || l.flags&flagRedelivers != 0 || isLimitRefuted {

@@ -88,7 +88,7 @@ func (j *judge) lastLoggedDeliveries() map[recordID]time.Duration {
 }
 
 // mayLateAckHaveCounted reports whether the broker has reported no error for a late acknowledgement of a record, and
-// neither the log nor the query has the delivery limit. The record may be archived, or settled by that or another member.
+// neither the log nor the query has the delivery limit. The record may be archived, or settled by any member.
 func (j *judge) mayLateAckHaveCounted(id recordID) bool {
 	if j.query.BrokerFlags != nil {
 		return false
@@ -98,7 +98,8 @@ func (j *judge) mayLateAckHaveCounted(id recordID) bool {
 	hasRecord := func(r offsets) bool { return r.First <= id.Offset && id.Offset <= r.Last }
 	for _, file := range j.files {
 		for line := range bytes.Lines(readFile(file)) {
-			if !bytes.Contains(line, []byte(`"late_ack"`)) || !bytes.Contains(line, []byte(`"limit_source":"assumed"`)) {
+			isLimitAssumed := bytes.Contains(line, []byte(`"limit_source":"assumed"`))
+			if !isLimitAssumed || !bytes.Contains(line, []byte(`"late_ack"`)) {
 				continue
 			}
 
