@@ -243,8 +243,11 @@ func (v *View) countUnknownFromBeforePeriod(account *Account) {
 		}
 
 		undecided := v.mayBeArchivedUnseen(account.Topic, &r.Value)
-		if (!undecided && r.Value.state != stateUnknown) ||
-			v.latestPossibleStateChangeTime(account.Topic, &r.Value) < v.From {
+		changedAt := v.latestPossibleStateChangeTime(account.Topic, &r.Value)
+		if undecided { // a broker that has not noticed the end of the connection waits for the lock
+			changedAt = changedAt.Add(account.Topic.Lock)
+		}
+		if (!undecided && r.Value.state != stateUnknown) || changedAt < v.From {
 			continue
 		}
 
