@@ -212,7 +212,8 @@ func markOvertakenLeases(ordered []*lease) {
 		next := ordered[i]
 		overtaken := next.startedAt < l.changedAt
 		if l.holder.Value().Stream != next.holder.Value().Stream {
-			overtaken = l.state.Settled() && next.startedAt < l.changedAt.Add(micros.FromDuration(MaxSkew))
+			overtaken = l.state.Settled() && next.startedAt < l.changedAt.Add(micros.FromDuration(MaxSkew)) &&
+				!isOfAnotherPass(l, next, ordered[:i-1])
 		}
 		countRose := l.deliveryCount > 0 && next.deliveryCount > l.deliveryCount
 		if overtaken && l.ackApplied && countRose {
@@ -220,6 +221,15 @@ func markOvertakenLeases(ordered []*lease) {
 			l.overtaken = true
 		}
 	}
+}
+
+// isOfAnotherPass reports whether an earlier delivery gave the record back for next, and the broker of l knew that. It
+// would not have repeated a count then, so a reset of the group lies between l and next.
+func isOfAnotherPass(l, next *lease, earlier []*lease) bool {
+	return slices.ContainsFunc(mostRecentLeases(earlier), func(e *lease) bool {
+		hasSameLeader := e.broker == l.broker && !e.hasAny(flagRedelivers|flagBrokerClosed)
+		return e.deliveryCount == next.deliveryCount-1 && e.state.Waiting() && (e.ackApplied || hasSameLeader)
+	})
 }
 
 // isLastDeliveryAmbiguous reports whether another delivery than last may be the latest, and has ended differently. That
