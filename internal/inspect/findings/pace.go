@@ -108,12 +108,17 @@ func wasMemberThrottled(v *ledger.View, m *ledger.Member, during ledger.Span) bo
 const franzGoAckDelay = 5.1 * float64(micros.Second)
 
 // maxClientAckDelay returns how long an acknowledgement may wait in its client. franz-go keeps it during a fetch from
-// another broker.
+// another broker, and during the next fetch from the same broker, which waits only if the queue is empty.
 func maxClientAckDelay(v *ledger.View, t *ledger.Topic) float64 {
-	if slices.ContainsFunc(v.Series[t], func(s *ledger.Series) bool {
-		return len(s.Member.Routes) > 1 && strings.HasPrefix(s.Member.Software, "kgo")
-	}) {
-		return franzGoAckDelay
+	delay := 1.1 * float64(micros.Second)
+	for _, s := range v.Series[t] {
+		switch {
+		case !strings.HasPrefix(s.Member.Software, "kgo"):
+		case len(s.Member.Routes) > 1:
+			return franzGoAckDelay
+		default:
+			delay = max(delay, min(float64(v.LongestEmptyFetch(t.Group.Name)), franzGoAckDelay))
+		}
 	}
-	return 1.1 * float64(micros.Second)
+	return delay
 }

@@ -92,6 +92,14 @@ func (v *View) hasEmptyFetch(in session, during Span) bool {
 		!slices.ContainsFunc(v.LimitsByGroup[in.Member.Group], isLimiting)
 }
 
+// LongestEmptyFetch returns how long a fetch of a group has waited for records in vain, or 0.
+func (v *View) LongestEmptyFetch(group string) micros.Duration {
+	if groupActivity := v.Activities[group]; groupActivity != nil {
+		return groupActivity.longestEmptyFetch
+	}
+	return 0
+}
+
 // groupAtBroker has the address of the broker.
 type groupAtBroker struct{ group, upstream string }
 

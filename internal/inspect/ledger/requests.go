@@ -120,6 +120,7 @@ func (l *Ledger) applyRequestsEvent(e *story.Event, s *Stream) {
 
 	if empty {
 		groupActivity.recordFetchTime(proxy, at)
+		groupActivity.longestEmptyFetch = max(groupActivity.longestEmptyFetch, longest)
 		groupActivity.Add(timeline.Key{
 			Measure: timeline.LongestResponse,
 			Detail:  "empty fetch",

@@ -20,6 +20,8 @@ type groupTimeline struct {
 	*timeline.Recorder
 	proxies map[string]micros.Time // when each proxy last logged a request of the group
 	fetched map[string]micros.Time // when the group last got a delivery or an empty response through each proxy
+
+	longestEmptyFetch micros.Duration
 }
 
 func (groupActivity *groupTimeline) recordFetchTime(proxy string, at micros.Time) {
