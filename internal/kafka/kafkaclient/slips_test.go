@@ -10,6 +10,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/internal/certs/certgen"
 	"github.com/ackproxy/ackproxy/internal/kafka/kafkaclient/clientprops"
+	"github.com/ackproxy/ackproxy/internal/testkit/testenv"
 )
 
 // loginKind has the parts of a valid properties file, whose order does not matter. Each SECRET becomes a new secret.
@@ -166,6 +167,7 @@ func printableText(text string) (printed string, isValid bool) {
 }
 
 func TestSlipsPrintNoSecret(t *testing.T) {
+	testenv.Bulk(t)
 	t.Parallel()
 	const filesPerKind, forbiddenRun = 4, 8
 	caFile := writeFile(t, string(certgen.NewCA("test").Cert))

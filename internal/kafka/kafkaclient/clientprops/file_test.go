@@ -98,6 +98,10 @@ func TestValuesThatResembleJoinedLinesStillWork(t *testing.T) {
 		login + "ssl.truststore.location=/missing/env=prod/my key.pem",
 		login + "sasl.password=ssl.key.password=a#b",
 		login + "sasl.username=CN=a.b.c,OU=x#1",
+		login + "sasl.username=key=orders",
+		login + "sasl.username=team.shop.eu=1,token=api",
+		head + "sasl.mechanism=AWS_MSK_IAM\nsasl.jaas.config=software.amazon.msk.auth.iam.IAMLoginModule required " +
+			`awsRoleArn="arn:aws:iam::1:role/key=orders" awsRoleSessionName="token=shop";`,
 		login + "bootstrap.servers=kafka.info:9092 kafka-ssl.secret:9092",
 		head + jaas + `password="p"tokenauth="false";`,
 		librdkafkaFile + "sasl.oauthbearer.token.endpoint.url=" + endpoint + "?secret=a&x.y.z=1",

@@ -71,7 +71,7 @@ func (r *reader) readIAM() *IAM {
 	}
 
 	for _, value := range []string{iam.Profile, iam.RoleARN, iam.SessionName, iam.STSRegion} { // AWS's errors repeat them
-		r.refuseJoinedSetting(keyJAAS, value)
+		r.refuseJoinedSetting(keyJAAS, value, joinedToName)
 	}
 
 	forbidsDefaults := cmp.Or(options["awsAddDefaultProviders"], "true") != "true"

@@ -13,7 +13,13 @@ import (
 const joinedSettingPattern = `(?i)(\w\.\w+\.[\w.]*\w|password|secret|token|key|externalid)\s*(=|:\s)|` +
 	`(sasl\.password|auth\.user\.info|(ssl|sasl)\.[a-z.]+\.(password|passphrase|secret|key|pem|config))[\s:]`
 
+// joinedToNamePattern is for a name that a server knows, in which key=orders is ordinary text. It matches only a whole
+// key that ends like one of a secret, and a comment.
+const joinedToNamePattern = `(?i)\w\.(password|passphrase|secret|key|pem|config|user\.info)(\s*[=:]|\s)|` +
+	`\s(password|awsRoleExternalId)=|#\s`
+
 var (
+	joinedToName           = regexp.MustCompile(joinedToNamePattern)
 	joinedSetting          = regexp.MustCompile(joinedSettingPattern)
 	joinedSettingOrComment = regexp.MustCompile(joinedSettingPattern + `|#`)
 )
@@ -34,8 +40,8 @@ func joinedProblem(printable string) string {
 }
 
 // refuseJoinedSetting reports a value that has swallowed another setting.
-func (r *reader) refuseJoinedSetting(key, value string) {
-	if printable, isJoined := cutJoinedText(value, joinedSetting); isJoined {
+func (r *reader) refuseJoinedSetting(key, value string, pattern *regexp.Regexp) {
+	if printable, isJoined := cutJoinedText(value, pattern); isJoined {
 		r.addError(key, joinedProblem(printable), joinedHint)
 	}
 }

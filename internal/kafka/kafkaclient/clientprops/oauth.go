@@ -191,7 +191,7 @@ func (r *reader) parseScope(key, scope string) url.Values {
 
 func (r *reader) requireClientCredentials(o *OAuth, key, hint string) {
 	address, _, _ := strings.Cut(o.TokenURL, "?") // a query may look like a setting, and no message repeats it
-	r.refuseJoinedSetting(o.Source.Property, address)
+	r.refuseJoinedSetting(o.Source.Property, address, joinedSetting)
 
 	var missing []string
 	for _, part := range [][2]string{

@@ -89,7 +89,7 @@ func (r *reader) readPassword(mechanism string) *SASL {
 		s.Password = r.propertyValue("sasl.password")
 	}
 
-	r.refuseJoinedSetting(cmp.Or(r.firstKeyWithValue(keyJAAS), "sasl.username"), s.Username)
+	r.refuseJoinedSetting(cmp.Or(r.firstKeyWithValue(keyJAAS), "sasl.username"), s.Username, joinedToName)
 	if s.Username == "" || s.Password == "" {
 		r.addError(cmp.Or(key, keyProtocol), "SASL needs a username and a password",
 			r.orYAML("put both into sasl.jaas.config, or into sasl.username and sasl.password", passwordYAML))
