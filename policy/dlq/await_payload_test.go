@@ -202,6 +202,22 @@ func TestOutageShortensOnlyTheNextFetches(t *testing.T) {
 	}
 }
 
+// A partition without a leader refuses each fetch after a second of retries.
+func TestEarlyFailuresAddUp(t *testing.T) {
+	var outage sourceOutage
+	var partition policy.PartitionID
+	now := time.Now()
+
+	var got []time.Duration
+	for range 2 {
+		outage.addEarlyFailure(partition, maxFailedFetchTime/2, now)
+		got = append(got, outage.fetchTimeout(partition, now))
+	}
+	if want := []time.Duration{archivedFetchTimeout, 0}; !slices.Equal(got, want) {
+		t.Errorf("time-outs after each failure: got %v, want %v", got, want)
+	}
+}
+
 // In a shutdown, the spool fetches no payload.
 func TestQuickFailureSkipsNoLaterFetch(t *testing.T) {
 	t.Parallel()

@@ -11,6 +11,8 @@ const (
 	archivedFetchTimeout = archivedChunkTimeout / 2
 	// outageFetchTimeout is enough for a broker that an outage has spared.
 	outageFetchTimeout = time.Second
+	// maxFailedFetchTime is how long fetches that fail before their time-out may take together.
+	maxFailedFetchTime = archivedFetchTimeout / 2
 	// sourceOutageMemory is how long a failed fetch shortens the following ones.
 	sourceOutageMemory = 10 * time.Second
 )
@@ -18,8 +20,9 @@ const (
 // sourceOutage remembers the partitions whose archived records could not be fetched lately. Archived records exist only
 // in memory until their dead letters are saved, so they must not each wait for the same dead broker.
 type sourceOutage struct {
-	lastFailure time.Time
-	partitions  map[policy.PartitionID]time.Time
+	lastFailure     time.Time
+	partitions      map[policy.PartitionID]time.Time
+	failedFetchTime time.Duration // since the last failure that was remembered
 }
 
 // fetchTimeout returns how long the payloads of a partition are worth waiting for. With 0, the spool fetches them.
@@ -34,10 +37,20 @@ func (o *sourceOutage) fetchTimeout(partition policy.PartitionID, now time.Time)
 	return 0
 }
 
+// addEarlyFailure adds a fetch that has failed before its time-out. A single one delays little, and the next fetch may
+// find a new leader.
+func (o *sourceOutage) addEarlyFailure(partition policy.PartitionID, took time.Duration, now time.Time) {
+	o.failedFetchTime += took
+	if o.failedFetchTime >= maxFailedFetchTime {
+		o.addFailure(partition, now)
+	}
+}
+
 func (o *sourceOutage) addFailure(partition policy.PartitionID, now time.Time) {
 	if o.partitions == nil {
 		o.partitions = map[policy.PartitionID]time.Time{}
 	}
 	o.partitions[partition] = now
 	o.lastFailure = now
+	o.failedFetchTime = 0
 }
