@@ -226,10 +226,16 @@ func markOvertakenLeases(ordered []*lease) {
 // isOfAnotherPass reports whether an earlier delivery gave the record back for next, and the broker of l knew that. It
 // would not have repeated a count then, so a reset of the group lies between l and next.
 func isOfAnotherPass(l, next *lease, earlier []*lease) bool {
-	return slices.ContainsFunc(mostRecentLeases(earlier), func(e *lease) bool {
+	for _, e := range slices.Backward(mostRecentLeases(earlier)) {
+		if e.state.Settled() { // its pass is complete
+			return false
+		}
 		hasSameLeader := e.broker == l.broker && !e.hasAny(flagRedelivers|flagBrokerClosed)
-		return e.deliveryCount == next.deliveryCount-1 && e.state.Waiting() && (e.ackApplied || hasSameLeader)
-	})
+		if e.deliveryCount == next.deliveryCount-1 && e.state.Waiting() && (e.ackApplied || hasSameLeader) {
+			return true
+		}
+	}
+	return false
 }
 
 // isLastDeliveryAmbiguous reports whether another delivery than last may be the latest, and has ended differently. That

@@ -55,6 +55,9 @@ func TestOrderAroundReset(t *testing.T) {
 		"also if a new leader has repeated the count": {
 			[]trueDelivery{{5, 2, 1, "broker_closed"}, {12, 0, 1, "accept"}, {12, 1, 2, "reject"}},
 			"rejected: 1 to 0 broker_closed, 1 to 1 accept, 2 to 2 reject"},
+		"also in the replay of a record that was settled long ago": {
+			[]trueDelivery{{10, 0, 1, "release"}, {11, 0, 2, "accept"}, {99, 0, 1, "accept"}, {99, 1, 2, "reject"}},
+			"rejected: 1 to 0 release, 2 to 1 accept, 1 to 2 accept, 2 to 3 reject"},
 		"a waiting record is replayed, and released again": {
 			[]trueDelivery{{10, 0, 1, "release"}, {30, 2, 1, "release"}, {31, 1, 2, "accept"}},
 			"accepted: 1 to 0 release, 1 to 1 release, 2 to 2 accept"},
