@@ -97,7 +97,7 @@ test-race: JOBS = 3
 test-race: ## run all tests with the race detector, real Kafka and real clients; takes ONLY, and QUICK=1 for the tests of a merge
 	@GORACE="$(RACE_OPTIONS) $$GORACE" $(RUNTESTS) -race -p $(JOBS) -timeout 45m $(PACKAGES) $(TESTFLAGS)
 
-flaky: ## repeat the tests of make test for 30 minutes, to find those that fail by chance; takes ONLY, and FLAKY=-h lists the options
+flaky: ## tool: repeat the tests of make test for 30 minutes, to find those that fail by chance; takes ONLY, and FLAKY=-h lists the options
 	@go run ./internal/testkit/testenv/flaky $(FLAKY) $(PACKAGES)
 
 # The race detector empties pools at random, so allocations are counted without it.
@@ -127,7 +127,7 @@ test-targets: ## check that the make targets in the docs exist and select their 
 compat: ## check that nothing of a release has broken; QUICK=1 builds only the newest release
 	@$(RUNTESTS) -timeout 75m ./e2e/compat $(TESTFLAGS)
 
-fuzz: $(FUZZ:%=fuzz/%) ## run each fuzz target for FUZZTIME (30s); for a single one: make fuzz/codec/FuzzName
+fuzz: $(FUZZ:%=fuzz/%) ## tool: run each fuzz target for FUZZTIME (30s); for a single one: make fuzz/codec/FuzzName
 	@test -n '$(FUZZ)' || { echo 'no fuzz targets found'; exit 1; }
 
 fuzz/%:

@@ -135,7 +135,8 @@ quiet: ## check: run ten healthy queues, and fail for any finding or worrying no
 	go test -tags quiet -v -count 1 -timeout 20m -run TestQuiet ./e2e
 
 simulation: RUNS = 200
-simulation: ## check: judge report and explain by the truth of RUNS (200) new simulated runs; SEED=N is the first (5 minutes)
+simulation: ## check: judge report and explain by the truth of RUNS (200) new simulated runs; SEED=N is the first (10 minutes)
+	go test -vet=off -count 1 -timeout 30m ./internal/inspect/findings -run Simulated -seeds 15
 	go test -vet=off -tags simulation,synctests -count 1 -timeout 0 ./cmd/ackproxy/internal/simulation -run TestSeeds \
 	  -first $(or $(SEED),0) -runs $(RUNS) -save '$(CURDIR)/bin/simulation' $(SIMULATION)
 

@@ -130,14 +130,24 @@ figures: ## measurement: is left out
 	c.write("bin/mended", "")
 	c.releaseCheck("", false, "", `^second +failed`)
 	c.releaseCheck("ONLY=figures", false, "", `figures is no check`)
-	c.releaseCheck("ONLY=second", true, "second", `^3 of 3 checks have passed on `+old)
+	c.releaseCheck("ONLY=second", true, "second", `^3 of 3 checks have passed on `+old,
+		`^second +passed .* after a failure on this commit, see bin/release-check/second.failed-`+old)
+	c.releaseCheck("GOFLAGS=-short", false, "", `GOFLAGS leaves out tests`)
 
 	next := c.commit()
-	c.releaseCheck("ONLY=second", false, "second", `^first +passed +`+old, `^second +passed +`+next)
+	c.releaseCheck("ONLY=second", false, "second", `^first +passed +`+old, `^second +passed +`+next+` +[\d:]+$`)
 	c.releaseCheck("", true, "test-all first")
 
-	c.write("tracked", "changed")
-	c.releaseCheck("", false, "test-all first second", `^first +passed +`+next+`-dirty`, `^0 of 3`)
+	for _, file := range []string{"tracked", "untracked"} {
+		c.git("checkout", ".")
+		c.write(file, "changed")
+		c.releaseCheck("", false, "test-all first second", `^first +passed +`+next+`-dirty`, `^0 of 3`)
+	}
+
+	if err := os.RemoveAll(filepath.Join(c.dir, ".git")); err != nil {
+		t.Fatal(err)
+	}
+	c.releaseCheck("", false, "", `run this in a clone`)
 }
 
 func TestCheckThatCannotRunIsNoPass(t *testing.T) {
