@@ -31,7 +31,7 @@ EVERYDAY := demo build install image test test-race test-all release-check compa
 
 # list prints the targets in $(1), or all targets.
 list = awk -F ':.*\#\# ' -v only='$(1)' '/^\#\#@ / {heading = substr($$0, 5) "\n"} \
-	/^[a-z0-9-]+:.*\#\# / && (only == "" || index(" " only " ", " " $$1 " ")) {printf "%s  %-15s %s\n", heading, $$1, $$2; heading = ""}' $(MAKEFILE_LIST)
+	/^[A-Za-z0-9_.-]+:.*\#\# / && (only == "" || index(" " only " ", " " $$1 " ")) {printf "%s  %-15s %s\n", heading, $$1, $$2; heading = ""}' $(MAKEFILE_LIST)
 
 .PHONY: help help-all
 help:
@@ -82,7 +82,8 @@ test-all: ## install what is missing, and run all tests and linters, but no long
 release-check: ## decide a release: run test-all and each long check that has no result for this commit; ONLY=crash repeats one
 	@.ci/release-check $(ONLY)
 
-CHECKS = test-all $(shell sed -n 's/^\([a-z0-9-]*\):.* check: .*/\1/p' e2e/long-runs.mk)
+CHECKS = test-all $(shell sed -n 's/^\([^ :]*\):.* check: .*/\1/p' e2e/long-runs.mk)
+.PHONY: $(CHECKS)
 release-plan:
 	@printf '%s\n' $(foreach check,$(CHECKS),'$(check)|$($(check).needs)|$($(check).release)')
 

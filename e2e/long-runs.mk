@@ -1,6 +1,6 @@
 # The runs that are too long for CI. The Makefile includes this file, so run them from the root of the repository.
 #
-# The description of each run begins with its kind:
+# The description of each run begins with its kind, as in "crash: ## check: kill ackproxy":
 #   check        fails only if the product is wrong. "make release-check" runs each check.
 #   measurement  prints figures.
 #   tool         helps with other work.

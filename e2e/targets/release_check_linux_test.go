@@ -18,7 +18,7 @@ func TestEachLongRunHasAKind(t *testing.T) {
 	plan := run(t, "make", "-s", "release-plan")
 
 	// A rule with a recipe, not a line that only sets a variable for a target.
-	rules := regexp.MustCompile(`(?m)^([\w-]+):(.*)\n\t`).FindAllStringSubmatch(longRuns, -1)
+	rules := regexp.MustCompile(`(?m)^([\w.-]+):(.*)\n\t`).FindAllStringSubmatch(longRuns, -1)
 	if len(rules) < 30 {
 		t.Fatalf("found %d long runs, want at least 30", len(rules))
 	}
@@ -99,7 +99,7 @@ func (c checkout) releaseCheck(variables string, wantPass bool, wantRan string, 
 	}
 
 	var ran []string
-	for _, line := range regexp.MustCompile(`(?m)^([\w-]+): ran$`).FindAllSubmatch(out, -1) {
+	for _, line := range regexp.MustCompile(`(?m)^([\w.-]+): ran$`).FindAllSubmatch(out, -1) {
 		ran = append(ran, string(line[1]))
 	}
 	if got := strings.Join(ran, " "); got != wantRan || (err == nil) != wantPass {
@@ -135,13 +135,14 @@ figures: ## measurement: is left out
 	c.releaseCheck("GOFLAGS=-short", false, "", `GOFLAGS leaves out tests`)
 
 	next := c.commit()
-	c.releaseCheck("ONLY=second", false, "second", `^first +passed +`+old, `^second +passed +`+next+` +[\d:]+$`)
+	c.releaseCheck("ONLY=second", false, "second", `^first +passed +`+old+` .* on another commit$`,
+		`^second +passed +`+next+` +[\d:]+$`)
 	c.releaseCheck("", true, "test-all first")
 
 	for _, file := range []string{"tracked", "untracked"} {
 		c.git("checkout", ".")
 		c.write(file, "changed")
-		c.releaseCheck("", false, "test-all first second", `^first +passed +`+next+`-dirty`, `^0 of 3`)
+		c.releaseCheck("", false, "", `commit or remove these changes:\n.. `+file+`$`)
 	}
 
 	if err := os.RemoveAll(filepath.Join(c.dir, ".git")); err != nil {
@@ -160,13 +161,33 @@ special: ## check: cannot run here
 	c.releaseCheck("", false, "test-all", `^special +not run .* needs no-such-program$`)
 }
 
+func TestCheckRunsWhateverItsName(t *testing.T) {
+	t.Parallel()
+	c := newCheckout(t, `
+Kafka_4.1: ## check: has an unusual name
+	@echo ran
+tracked: ## check: has the name of a file
+	@echo ran
+`)
+	c.releaseCheck("", true, "test-all Kafka_4.1 tracked")
+}
+
+func TestSecondReleaseCheckIsRefused(t *testing.T) {
+	t.Parallel()
+	c := newCheckout(t, `
+outer: ## check: starts a second run
+	@echo ran; ! .ci/release-check test-all
+`)
+	c.releaseCheck("", true, "test-all outer", `Another release-check is running`)
+}
+
 func TestCheckMayNotChangeATrackedFile(t *testing.T) {
 	t.Parallel()
 	c := newCheckout(t, `
 writer: ## check: updates a page
 	@echo ran | tee tracked
 `)
-	c.releaseCheck("", false, "test-all writer", `^writer +failed .* the checkout changed during the check$`)
+	c.releaseCheck("", false, "test-all writer", `^writer +not run .* the checkout changed during the check$`)
 }
 
 func TestReleaseCheckResumes(t *testing.T) {
