@@ -62,7 +62,8 @@ type simulation struct {
 	fault    map[string]bool
 	from, to float64 // of the faults
 	harmed   bool
-	struck   int // first deliveries that a fault of all pods or of one has met
+	struck   int       // first deliveries that a fault of all pods or of one has met
+	slowJobs []float64 // seconds of each batch that a fault has slowed down
 }
 
 func newSimulation(seed uint64, faults ...string) *simulation {
@@ -233,6 +234,7 @@ func (s *simulation) work(pod *simPod, d *Delivery, records []*simRecord, now fl
 	}
 	if s.has("all slow", now) || pod == s.pods[0] && s.has("one slow", now) {
 		takes *= slowdown
+		s.slowJobs = append(s.slowJobs, takes)
 	}
 	if d.Count == 1 &&
 		(s.has("all slow", now) || pod == s.pods[0] && (s.has("one slow", now) || s.has("one releases", now))) {
@@ -350,7 +352,8 @@ func TestSimulatedFaults(t *testing.T) {
 				}
 
 				// A client may wait for a second before it acknowledges, so shorter holds need only a note.
-				if strings.HasSuffix(fault.name, "slow") && slowdown*r.Topics[0].Hold.P50Ms < 1500 &&
+				slices.Sort(s.slowJobs)
+				if len(s.slowJobs) > 0 && s.slowJobs[len(s.slowJobs)/2] < 1.5 &&
 					strings.Contains(fmt.Sprint(r.Notes), "Hold times differ") {
 					expected = false
 				}
