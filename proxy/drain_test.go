@@ -356,3 +356,24 @@ func TestDrainAnswersPendingRequests(t *testing.T) {
 		}
 	})
 }
+
+// A program may cut a drain short by calling Shutdown again, with a context that ends sooner.
+func TestShutdownMayBeCalledDuringADrain(t *testing.T) {
+	t.Parallel()
+	s := start(t, Config{
+		Upstream:     []string{script(t, handsOut(make(chan string, 100), 600_000))},
+		DrainTimeout: time.Hour,
+		Successors:   true,
+	}, nil)
+	answerTo(dial(t, s), fetchFor(1, 0, -1))
+
+	first := stopping(t.Context(), s)
+	second, cutShort := context.WithTimeout(t.Context(), 10*drainPollInterval)
+	defer cutShort()
+	if err := s.Shutdown(second); !errors.Is(err, errDrainTimeout) {
+		t.Errorf("the second call returns %v, want it to report the cut", err)
+	}
+	if err := <-first; err != nil {
+		t.Errorf("the first call returns %v, want the cut reported only once", err)
+	}
+}
