@@ -225,8 +225,8 @@ func (l *Ledger) applyAcquireEvent(e *story.Event) {
 	b.recordLockDuration(p.Topic, micros.FromMillis(e.Lease.LockTimeoutMs))
 	p.Topic.hasAcquireEvents = true
 
-	if e.Lease.LimitSource == event.LimitFromBroker {
-		p.Topic.limitKnown = true
+	if limit := e.Lease.DeliveryLimit; e.Lease.LimitSource == event.LimitFromBroker && limit > 0 {
+		p.Topic.LowestLimit = min(cmp.Or(p.Topic.LowestLimit, limit), limit)
 	}
 	if e.Lease.ThrottleMs > 0 {
 		l.countQuotaThrottling(e, b, p)

@@ -45,7 +45,7 @@ type Topic struct {
 	hasAcquireEvents  bool
 	Blind             bool // it has acknowledgements from a log without deliveries
 	AcksOnly          bool // it has acknowledgements from a log that shows no unacknowledged delivery
-	limitKnown        bool // an event has the delivery limit from the brokers
+	LowestLimit       int  // the lowest delivery limit that an event has from the brokers, or 0
 	Refusal           ackRefusal
 	NoPayloadExample  noPayloadExample
 	DeadLetterFailure deadLetterFailures // because they could not be written

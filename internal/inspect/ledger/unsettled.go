@@ -357,9 +357,6 @@ func (v *View) classifyUnloggedLosses() (all []rangeOutcome) {
 		for _, account := range accounts {
 			for r := range account.unsettled.All() {
 				last := r.Value
-				isHighestRedelivery := int(last.deliveryCount) == t.Group.HighestCount && last.deliveryCount > 1
-				limitUnknown := brokerLimit == 0 && !t.limitKnown
-				mayBeAtUnknownLimit := limitUnknown && isHighestRedelivery
 				isOpen := last.state.awaitsRedelivery() || last.state == stateInFlight ||
 					last.state == stateBrokerClosed
 				isVerifiable := allLogs && r.First >= account.logStartOffset()
@@ -394,10 +391,9 @@ func (v *View) classifyUnloggedLosses() (all []rangeOutcome) {
 				case int64(last.deliveryCount) == brokerLimit &&
 					(v.Options.Window == 0 || v.End > last.endedAt.Add(noticeDelay)):
 					// a dead letter may follow
-				case mayBeAtUnknownLimit && allLogs &&
+				case v.mayBeAtUnknownLimit(t, &last) && allLogs &&
 					(v.hasGroupMovedPast(account, r) || v.isGoneByEmptyFetch(account, r)):
-					// Without the brokers, the highest count is the limit only if no other log can have the next
-					// delivery.
+					// Without the brokers, this count is the limit only if no other log can have the next delivery.
 					found.assumedLimit = int(last.deliveryCount)
 				default:
 					continue

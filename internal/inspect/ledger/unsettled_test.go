@@ -240,3 +240,35 @@ func TestSomeWaitingRecordsAreDeletedInThePeriod(t *testing.T) {
 		t.Errorf("the balance is %+v, want 50 unknown", got)
 	}
 }
+
+// A proxy assumes a limit until the brokers have told it theirs, which takes a while in an outage.
+func TestLimitIsAssumedForOnlySomeDeliveries(t *testing.T) {
+	for name, c := range map[string]struct {
+		limit         int
+		nextOffsetAt  float64
+		want          Balance
+		maybeArchived int64
+	}{
+		"the count is the limit, and the group goes on": {2, 60, Balance{Accepted: 2, Lost: 1}, 0},
+		"the count is the limit, and the log ends":      {2, 4, Balance{Accepted: 2, Waiting: 1}, 1},
+		"the count is below the limit":                  {3, 4, Balance{Accepted: 2, Waiting: 1}, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			l := &logtest.Log{LimitSource: event.LimitAssumed}
+			m := l.Member("pod-a")
+			deliverAgain(m, 0, 0, 2).Lapse(2.1, event.ReasonConnectionClosed)
+			m.Deliver(2.2, 1, 1, 1).Ack(2.3, "release")
+			l.Limit, l.LimitSource = c.limit, event.LimitFromBroker
+			m.Deliver(3, 1, 1, 2).Ack(3.5, "accept")
+			m.Deliver(c.nextOffsetAt, 2, 2, 1).Ack(c.nextOffsetAt+0.5, "accept")
+
+			v := viewOf(t, l, Options{}, ExternalFacts{})
+			expectBalance(t, v, c.want)
+			for _, accounts := range v.Accounts {
+				if got := accounts[0].MaybeArchived; got != c.maybeArchived {
+					t.Errorf("%d records may be archived, want %d", got, c.maybeArchived)
+				}
+			}
+		})
+	}
+}
