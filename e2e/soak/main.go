@@ -106,6 +106,13 @@ func run(ctx context.Context, o options) error {
 		return r.serveByHand(ctx)
 	}
 
+	// A report tells a pause from an idle queue by the flow before it.
+	if plan[0].String() != "none" {
+		if err := kafka.Sleep(ctx, time.Minute); err != nil {
+			return err
+		}
+	}
+
 	var periods []period
 	var checkpoints []checkpoint
 	var repeated []string
