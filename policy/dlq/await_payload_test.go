@@ -218,6 +218,20 @@ func TestEarlyFailuresAddUp(t *testing.T) {
 	}
 }
 
+func TestEarlyFailuresOfSeparateOutagesDoNotAddUp(t *testing.T) {
+	var outage sourceOutage
+	var partition policy.PartitionID
+	now := time.Now()
+
+	for range 3 {
+		now = now.Add(sourceOutageMemory)
+		outage.addEarlyFailure(partition, maxFailedFetchTime/2, now)
+		if got := outage.fetchTimeout(partition, now); got != archivedFetchTimeout {
+			t.Errorf("time-out after a single failure: got %v, want %v", got, archivedFetchTimeout)
+		}
+	}
+}
+
 // In a shutdown, the spool fetches no payload.
 func TestQuickFailureSkipsNoLaterFetch(t *testing.T) {
 	t.Parallel()

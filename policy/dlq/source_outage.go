@@ -20,9 +20,10 @@ const (
 // sourceOutage remembers the partitions whose archived records could not be fetched lately. Archived records exist only
 // in memory until their dead letters are saved, so they must not each wait for the same dead broker.
 type sourceOutage struct {
-	lastFailure     time.Time
-	partitions      map[policy.PartitionID]time.Time
-	failedFetchTime time.Duration // since the last failure that was remembered
+	lastFailure      time.Time
+	partitions       map[policy.PartitionID]time.Time
+	failedFetchTime  time.Duration // of the latest run of early failures
+	lastEarlyFailure time.Time
 }
 
 // fetchTimeout returns how long the payloads of a partition are worth waiting for. With 0, the spool fetches them.
@@ -40,6 +41,10 @@ func (o *sourceOutage) fetchTimeout(partition policy.PartitionID, now time.Time)
 // addEarlyFailure adds a fetch that has failed before its time-out. A single one delays little, and the next fetch may
 // find a new leader.
 func (o *sourceOutage) addEarlyFailure(partition policy.PartitionID, took time.Duration, now time.Time) {
+	if now.Sub(o.lastEarlyFailure) >= sourceOutageMemory {
+		o.failedFetchTime = 0
+	}
+	o.lastEarlyFailure = now
 	o.failedFetchTime += took
 	if o.failedFetchTime >= maxFailedFetchTime {
 		o.addFailure(partition, now)
