@@ -190,6 +190,20 @@ writer: ## check: updates a page
 	c.releaseCheck("", false, "test-all writer", `^writer +not run .* the checkout changed during the check$`)
 }
 
+func TestFailureIsKeptIfItLeavesAFileBehind(t *testing.T) {
+	t.Parallel()
+	c := newCheckout(t, `
+messy: ## check: fails the first time
+	@echo ran; test -e bin/again || { touch bin/again stray; exit 1; }
+`)
+	c.releaseCheck("", false, "test-all messy", `^messy +not run`)
+	if err := os.Remove(filepath.Join(c.dir, "stray")); err != nil {
+		t.Fatal(err)
+	}
+	c.releaseCheck("", false, "", `^messy +not run`)
+	c.releaseCheck("ONLY=messy", true, "messy", `^messy +passed .* after a failure on this commit`)
+}
+
 func TestReleaseCheckResumes(t *testing.T) {
 	t.Parallel()
 	c := newCheckout(t, `
