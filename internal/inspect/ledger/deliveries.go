@@ -226,7 +226,7 @@ func (l *Ledger) applyAcquireEvent(e *story.Event) {
 	p.Topic.hasAcquireEvents = true
 
 	if limit := e.Lease.DeliveryLimit; e.Lease.LimitSource == event.LimitFromBroker && limit > 0 {
-		p.Topic.LowestLimit = min(cmp.Or(p.Topic.LowestLimit, limit), limit)
+		p.Topic.lowestLimit = min(cmp.Or(p.Topic.lowestLimit, limit), limit)
 	}
 	if e.Lease.ThrottleMs > 0 {
 		l.countQuotaThrottling(e, b, p)

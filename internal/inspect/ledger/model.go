@@ -45,11 +45,16 @@ type Topic struct {
 	hasAcquireEvents  bool
 	Blind             bool // it has acknowledgements from a log without deliveries
 	AcksOnly          bool // it has acknowledgements from a log that shows no unacknowledged delivery
-	LowestLimit       int  // the lowest delivery limit that an event has from the brokers, or 0
+	lowestLimit       int  // the lowest delivery limit that an event has from the brokers, or 0
 	Refusal           ackRefusal
 	NoPayloadExample  noPayloadExample
 	DeadLetterFailure deadLetterFailures // because they could not be written
 	Breaker           deadLetterFailures
+}
+
+// LowestLikelyLimit returns the lowest delivery limit that the logs suggest.
+func (t *Topic) LowestLikelyLimit() int {
+	return min(cmp.Or(t.lowestLimit, t.Group.HighestCount), t.Group.HighestCount)
 }
 
 // Title returns the name, or else the id.

@@ -36,6 +36,7 @@ type unsettledDelivery struct {
 	endedAt       micros.Time
 	deliveryCount uint8
 	deliveryLimit uint8 // 0 if the events have no limit, or only assume one
+	limitChecked  bool  // a broker has given the limit
 	state         offsetState
 	countRepeats  bool // the next delivery has the same count
 	overdue       bool // no event has its end, although its lock is long over
@@ -91,6 +92,7 @@ func (v *View) addUnsettledRange(account *Account, b *Batch, delivery *deliveryR
 		endedAt:       end,
 		deliveryCount: delivery.deliveryCount,
 		deliveryLimit: knownDeliveryLimit(&status),
+		limitChecked:  status.LimitChecked,
 		countRepeats:  status.Moved,
 	}
 
@@ -391,9 +393,10 @@ func (v *View) classifyUnloggedLosses() (all []rangeOutcome) {
 				case int64(last.deliveryCount) == brokerLimit &&
 					(v.Options.Window == 0 || v.End > last.endedAt.Add(noticeDelay)):
 					// a dead letter may follow
-				case v.mayBeAtUnknownLimit(t, &last) && allLogs &&
+				case v.isLikelyAtUnknownLimit(t, &last) && allLogs &&
 					(v.hasGroupMovedPast(account, r) || v.isGoneByEmptyFetch(account, r)):
-					// Without the brokers, this count is the limit only if no other log can have the next delivery.
+					// Without the brokers, the highest count is the limit only if no other log can have the next
+					// delivery.
 					found.assumedLimit = int(last.deliveryCount)
 				default:
 					continue

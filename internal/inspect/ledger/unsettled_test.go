@@ -241,25 +241,33 @@ func TestSomeWaitingRecordsAreDeletedInThePeriod(t *testing.T) {
 	}
 }
 
-// A proxy assumes a limit until the brokers have told it theirs, which takes a while in an outage.
-func TestLimitIsAssumedForOnlySomeDeliveries(t *testing.T) {
+// Until the brokers have told a proxy their limit, which takes a while in an outage, it assumes one or uses a setting.
+func TestLimitIsFromTheBrokersForOnlySomeDeliveries(t *testing.T) {
+	lost := Balance{Accepted: 2, Lost: 1}
+	waiting := Balance{Accepted: 2, Waiting: 1}
+	unknown := Balance{Accepted: 2, Unknown: 1}
 	for name, c := range map[string]struct {
-		limit         int
-		nextOffsetAt  float64
-		want          Balance
-		maybeArchived int64
+		source            string // of the limit of the second delivery of offset 0, which is not acknowledged
+		limit, otherCount int    // of a later delivery, which has the limit from the brokers
+		nextOffsetAt      float64
+		want              Balance
+		maybeArchived     int64
 	}{
-		"the count is the limit, and the group goes on": {2, 60, Balance{Accepted: 2, Lost: 1}, 0},
-		"the count is the limit, and the log ends":      {2, 4, Balance{Accepted: 2, Waiting: 1}, 1},
-		"the count is below the limit":                  {3, 4, Balance{Accepted: 2, Waiting: 1}, 0},
+		"at the limit, and the group goes on":    {event.LimitAssumed, 2, 2, 60, lost, 0},
+		"at the limit, and the log ends":         {event.LimitAssumed, 2, 2, 4, waiting, 1},
+		"the setting was wrong":                  {event.LimitConfigured, 2, 2, 60, lost, 0},
+		"the limit may have been lower":          {event.LimitAssumed, 3, 2, 4, waiting, 1},
+		"which is no proof of a loss":            {event.LimitAssumed, 3, 2, 60, unknown, 0},
+		"below the limit and the highest count":  {event.LimitAssumed, 4, 3, 4, waiting, 0},
+		"the brokers have given a higher limit":  {event.LimitFromBroker, 2, 2, 4, waiting, 0},
+		"a higher count contradicts the limit 2": {event.LimitAssumed, 2, 3, 60, unknown, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
-			l := &logtest.Log{LimitSource: event.LimitAssumed}
+			l := &logtest.Log{LimitSource: c.source}
 			m := l.Member("pod-a")
 			deliverAgain(m, 0, 0, 2).Lapse(2.1, event.ReasonConnectionClosed)
-			m.Deliver(2.2, 1, 1, 1).Ack(2.3, "release")
 			l.Limit, l.LimitSource = c.limit, event.LimitFromBroker
-			m.Deliver(3, 1, 1, 2).Ack(3.5, "accept")
+			m.Deliver(3, 1, 1, c.otherCount).Ack(3.5, "accept")
 			m.Deliver(c.nextOffsetAt, 2, 2, 1).Ack(c.nextOffsetAt+0.5, "accept")
 
 			v := viewOf(t, l, Options{}, ExternalFacts{})

@@ -30,6 +30,7 @@ type LeaseStatus struct {
 	Expired      bool        // the lock expired before an acknowledgement ended the delivery
 	Last         bool        // the delivery ended at the delivery limit, as its proxy knew it
 	LimitAssumed bool        // neither a broker nor a setting has given it
+	LimitChecked bool        // a broker has given it
 	Moved        bool        // the partition got a new leader, or the broker has delivered the record again
 }
 
@@ -80,6 +81,7 @@ func (l *Lease) Status() LeaseStatus {
 		Moved:      now.hasAny(flagRedelivers),
 
 		LimitAssumed: !now.hasAny(flagLimitFromBroker | flagLimitConfigured),
+		LimitChecked: now.hasAny(flagLimitFromBroker),
 	}
 }
 
