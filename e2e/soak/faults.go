@@ -54,7 +54,7 @@ var faults = []fault{
 	{name: "nat-idle-45s", help: "the same after 45 s, which the keep-alive of a proxy prevents", start: forgetIdle(45 * time.Second)},
 	{name: "nat-reset", help: "a NAT forgets all connections", start: (*rig).forgetAll, lasts: 10 * time.Second, failover: true},
 	{name: "dns", help: "the brokers' names do not resolve", start: (*rig).hideNames, lasts: time.Minute},
-	{name: "proxy-restart", help: "the sidecars get SIGTERM, three at a time, and start again", start: (*rig).restartSidecars, lasts: 2 * time.Second, failover: true, measure: againstRestartLimit},
+	{name: "proxy-restart", help: "the sidecars get SIGTERM, one at a time, and start again", start: (*rig).restartSidecars, lasts: 2 * time.Second, failover: true, measure: againstRestartLimit},
 	{name: "proxy-kill", help: "all get SIGKILL at once, and start again", start: (*rig).killSidecars, measure: againstNothing},
 	{name: "replica-lost", help: "a replica of the gateway vanishes, and leaves its Service after 10 s", start: (*rig).loseReplica, failover: true, measure: againstNothing},
 	{name: "deploy", help: "the members restart in turn", start: (*rig).deploy, measure: onPurpose},
@@ -204,11 +204,11 @@ func (r *rig) hideNames(context.Context, int) (undo, error) {
 	return func() error { return r.network.publishNames(true) }, r.network.publishNames(false)
 }
 
-// restartSidecars takes three at a time. Pods have processors of their own, but these share them with brokers and members. On two
-// cores, nine starts at once pause even the direct members for 3 s.
+// restartSidecars takes one at a time. Pods have processors of their own, but these share two cores with brokers and
+// members, so simultaneous starts would wait for each other.
 func (r *rig) restartSidecars(ctx context.Context, _ int) (undo, error) {
-	for batch := range slices.Chunk(r.sidecars, 3) {
-		if err := inParallel(batch, func(p *proxy) error { return errors.Join(p.stop(), p.start(ctx)) }); err != nil {
+	for _, p := range r.sidecars {
+		if err := errors.Join(p.stop(), p.start(ctx)); err != nil {
 			return nil, err
 		}
 	}
