@@ -120,6 +120,8 @@ func why(s *story.Story, at place, facts *seen) string {
 			return "no error for a late acknowledgement"
 		case e.Type == "share.presumed_archived" && e.Lease.Reason == "broker_closed":
 			return "the broker ended during the last delivery"
+		case s.Cause == story.LeaderChanged && e.Lease.Reason == "leader_changed":
+			return "the leader changed during the last delivery"
 		}
 	}
 	for _, l := range s.Gaps {

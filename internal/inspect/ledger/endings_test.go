@@ -116,7 +116,7 @@ var endings = map[string]struct {
 	"member's connection ended":  {lapses(event.ReasonConnectionClosed), waiting, lost},
 	"proxy stopped":              {lapses(event.ReasonProxyStopped), waiting, lost},
 	"broker's connection ended":  {lapses(event.ReasonBrokerClosed), waiting, unknown},
-	"leader changed":             {lapses(event.ReasonLeaderChanged), waiting, waiting},
+	"leader changed":             {lapses(event.ReasonLeaderChanged), waiting, unknown},
 	"proxy killed":               {func(d delivery) { d.Crash(d.At + 40) }, unknown, unknown},
 	"no line ends it":            {func(d delivery) { d.Control(d.Until+60, `"kind":"digest"`) }, unknown, unknown},
 

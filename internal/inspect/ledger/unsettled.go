@@ -21,7 +21,7 @@ const (
 	stateInFlight
 	stateAvailable   // it waits for its next delivery
 	stateLeaderMoved // it waits, and the broker may have forgotten this delivery
-	// the broker's connection ended during its last delivery, so it comes again only after a restart
+	// the broker's connection or leadership ended during its last delivery, so it may come again or be archived
 	stateBrokerClosed
 	stateArchived         // that was its last delivery
 	stateArchivedUnlogged // archived, and the event that would name its dead letter was not read
@@ -145,7 +145,7 @@ func (v *View) unsettledStateOf(b *Batch, delivery *deliveryRange, status *story
 		return stateArchivedUnlogged
 	case delivery.hasAnyFlag(flagAcceptedAfterClose):
 		return stateUnknown
-	case result.Cause == story.BrokerGone:
+	case result.Cause == story.BrokerGone, result.Cause == story.LeaderChanged:
 		return stateBrokerClosed
 	case result.State.Settled() && isLastDelivery && v.mayBeTransactionMarker(b, delivery):
 		return stateUnknown

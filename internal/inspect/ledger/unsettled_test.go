@@ -32,6 +32,9 @@ var unseenEnds = map[string]func(logtest.Consumer){
 	"the broker's connection is cut": func(m logtest.Consumer) {
 		deliverAgain(m, 0, 0, logtest.Limit).Lapse(6, event.ReasonBrokerClosed)
 	},
+	"the leader changes": func(m logtest.Consumer) {
+		deliverAgain(m, 0, 0, logtest.Limit).Lapse(6, event.ReasonLeaderChanged)
+	},
 	"a fetch has no answer": func(m logtest.Consumer) {
 		deliverAgain(m, 0, 0, logtest.Limit-1).Ack(5, "release")
 		m.Unanswered(5.1, 6, 1)

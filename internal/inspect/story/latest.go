@@ -232,7 +232,14 @@ func (l *Latest) resultAfterDeliveryLimit(scope *Scope) Result {
 	// As in wasFinalDeliveryAckedLate, for a limit that only the brokers know. A higher count had another limit.
 	isFinalAckLate := l.cause == NotHeld && l.flags&flagLockExpired != 0 && !known &&
 		scope.Limit > 0 && int(l.Count) == scope.Limit
-	if (!l.state.Waiting() && !isFinalAckLate) || l.flags&flagRedelivers != 0 || isLimitRefuted {
+	if (!l.state.Waiting() && !isFinalAckLate) || isLimitRefuted {
+		return r
+	}
+	if l.flags&flagRedelivers != 0 {
+		// The former leader still archives the record if the lock expires before the new one has loaded the partition.
+		if l.state.Waiting() && int(l.Count) >= l.likelyDeliveryLimit(scope) {
+			return Result{State: Unknown, Cause: LeaderChanged}
+		}
 		return r
 	}
 
@@ -256,6 +263,14 @@ func (l *Latest) resultAfterDeliveryLimit(scope *Scope) Result {
 		r.Cause = NoCause
 	}
 	return r
+}
+
+// likelyDeliveryLimit prefers the limit that a broker had at the time of the delivery.
+func (l *Latest) likelyDeliveryLimit(scope *Scope) int {
+	if l.flags&flagLimitFromBroker != 0 {
+		return int(l.deliveryLimit)
+	}
+	return cmp.Or(scope.Limit, int(l.deliveryLimit), defaultDeliveryLimit)
 }
 
 // isLapseEventOverdue reports whether the lock expired long before the end of the log, which does not say what happened

@@ -40,12 +40,13 @@ const (
 	UnansweredFetch       // the record waited for a redelivery, and a fetch without a response may have taken its last
 	TopicGone             // the record was not settled, and the brokers no longer have its topic
 	SettledUnseen         // the record waited for a redelivery, and the brokers call it settled
+	LeaderChanged         // the partition got a new leader during the last delivery
 )
 
 // String returns the name of the cause in JSON.
 func (c Cause) String() string {
 	return [...]string{
 		"", "unanswered", "in_transaction", "not_held", "broker_closed", "lines_missing", "ambiguous_order", "deleted",
-		"unanswered_fetch", "topic_gone", "settled_unseen",
+		"unanswered_fetch", "topic_gone", "settled_unseen", "leader_changed",
 	}[c]
 }

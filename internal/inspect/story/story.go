@@ -304,7 +304,9 @@ func (s *Story) SetLimit(limit int) {
 }
 
 // MayBeArchived reports whether the record's last delivery may have ended without an event that shows it.
-func (s *Story) MayBeArchived() bool { return s.Cause == BrokerGone || s.Cause == UnansweredFetch }
+func (s *Story) MayBeArchived() bool {
+	return s.Cause == BrokerGone || s.Cause == LeaderChanged || s.Cause == UnansweredFetch
+}
 
 // mayMissEventsInGap reports whether a gap may hide events from before the last one of the story.
 func (s *Story) mayMissEventsInGap(gap *coverage.Gap) bool {

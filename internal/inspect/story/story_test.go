@@ -157,6 +157,12 @@ func TestTell(t *testing.T) {
 			got(60, "a", 1), "acquired: 1 to b accept, 1 to a"},
 		"the broker ended at the last delivery": {new(diary).got(1, "a", 1).archived(2, "a", 1, "broker_closed"),
 			"unknown: 1 to a broker_closed"},
+		"the leader changed at the last delivery": {new(diary).got(1, "a", 5).lapsed(2, "a", 5, "leader_changed"),
+			"unknown: 5 to a leader_changed; no deliveries 1 to 4"},
+		"and the new leader has delivered it": {new(diary).got(1, "a", 5).lapsed(2, "a", 5, "leader_changed").
+			got(2, "b", 5), "acquired: 5 to a leader_changed, 5 to b; no deliveries 1 to 4"},
+		"the leader changed at an earlier delivery": {new(diary).got(1, "a", 4).lapsed(2, "a", 4, "leader_changed"),
+			"lapsed: 4 to a leader_changed; no deliveries 1 to 3"},
 		"settled, and accepted anew": {new(diary).got(1, "a", 1).said(2, "a", "reject", accepted).
 			said(3, "a", "accept", accepted), "rejected: 1 to a reject accept late"},
 		"given up": {new(diary).got(1, "a", 1).archived(2, "a", 1, "lock_timeout"),
