@@ -75,10 +75,15 @@ var known = map[string]struct {
 		repeated.Ack(19.5, "accept", logtest.Accepted)
 	}, "accepted", "accepted it after 7.5 s of 12 s", "last delivery"},
 	"the old leader refuses": {func(a, _ *logtest.Consumer) {
+		d := a.Deliver(5, 0, 0, 4)
+		d.Ack(6, "accept", logtest.NotLeader)
+		d.Lapse(19, "lock_timeout")
+	}, "not acknowledged, will be delivered again", "", "delivery 5"},
+	"the old leader refuses at the last delivery": {func(a, _ *logtest.Consumer) {
 		d := a.Deliver(5, 0, 0, 5)
 		d.Ack(6, "accept", logtest.NotLeader)
 		d.Lapse(19, "lock_timeout")
-	}, "not acknowledged, will be delivered again", "", "delivery 6"},
+	}, "unknown", "The new leader delivers it once more", "delivery 6"},
 	"the first delivery arrives after the second": {func(a, _ *logtest.Consumer) {
 		a.Deliver(1, 0, 0, 2).Ack(1.02, "accept", logtest.Accepted)
 		a.Deliver(1.05, 0, 0, 1).Ack(1.1, "release", logtest.Accepted)

@@ -54,6 +54,9 @@ func (s *simulation) deliver(first, last int64, count int) {
 
 		for o := d.First; o <= d.Last; o++ {
 			s.truth[o] = state
+			if next == s.limit && next == count { // the former leader may archive it, or the new one deliver it
+				s.truth[o] = story.Unknown
+			}
 		}
 
 		if state.Waiting() && s.IntN(6) > 0 {
@@ -105,7 +108,7 @@ func (s *simulation) files() []string {
 }
 
 // The page and explain agree with each other and with the broker, whatever the order of files and however lines are
-// repeated. Only a crash may make a state unknown.
+// repeated. Only a crash may hide a state that the deliveries decide.
 func TestAnyOrderOfFiles(t *testing.T) {
 	seen := map[story.State]int{}
 	for seed := range uint64(testenv.Rounds(200, 40)) {
