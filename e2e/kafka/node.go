@@ -28,7 +28,10 @@ var bootstrapCheckpoint []byte
 
 // QuickStart has options for a JVM that lives for minutes at most. Checking the bytecode of Kafka's own jars would take a
 // quarter of a broker's start.
-var QuickStart = []string{"-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:+UnlockDiagnosticVMOptions", "-XX:-BytecodeVerificationRemote"}
+var QuickStart = []string{
+	"-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:+UnlockDiagnosticVMOptions", "-XX:-BytecodeVerificationRemote",
+	"-XX:-UsePerfData", // two JVMs can collide on its file, and warn of that on standard output
+}
 
 // jvm has the options of a broker.
 var jvm = append([]string{"-Xmx600m", "-Xms128m"}, QuickStart...)
