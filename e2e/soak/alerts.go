@@ -77,6 +77,7 @@ func printAlerts(out io.Writer, happened []occurrence, alerts []prometheus.Alert
 	fmt.Fprintln(table, "\nFAULT\tALERT\tPAGE\tFIRED AFTER\tLASTED\t\tSUMMARY")
 	ok = true
 	pages := make([]int, len(happened))
+	hasFired := make([]bool, len(happened))
 	for _, a := range alerts {
 		fault, after, result := "none", "", "not checked"
 		if i := cause(happened, a); i >= 0 {
@@ -85,7 +86,8 @@ func printAlerts(out io.Writer, happened []occurrence, alerts []prometheus.Alert
 			}
 			fault = happened[i].label
 			after = a.From.Sub(happened[i].from).Round(time.Second).String()
-			problems := happened[i].problems(a, pages[i])
+			problems := happened[i].problems(a, pages[i], hasFired[i])
+			hasFired[i] = hasFired[i] || a.Name == happened[i].alert
 			ok = ok && problems == nil
 			result = cmp.Or(strings.Join(problems, ", "), "ok")
 		} else if a.Page {
@@ -99,8 +101,7 @@ func printAlerts(out io.Writer, happened []occurrence, alerts []prometheus.Alert
 		fmt.Fprintf(table, "%s\t%s\t%v\t%s\t%s\t%s\t%s\n", fault, a.Name, a.Page, after, lasted, result, a.Summary)
 	}
 	for i, o := range happened {
-		fired := slices.ContainsFunc(alerts, func(a prometheus.Alert) bool { return a.Name == o.alert && cause(happened, a) == i })
-		if o.alert != "" && !fired {
+		if o.alert != "" && !hasFired[i] {
 			ok = false
 			fmt.Fprintf(table, "%s\t%s\t\t\t\tMISSING\t\n", o.label, o.alert)
 		}
@@ -108,9 +109,10 @@ func printAlerts(out io.Writer, happened []occurrence, alerts []prometheus.Alert
 	return ok
 }
 
-// problems returns what is wrong with an alert of the fault, which has had so many pages.
-func (o *occurrence) problems(a prometheus.Alert, pages int) (all []string) {
-	if a.Name == o.alert && a.From.Sub(o.from) > maxAlertWait {
+// problems returns what is wrong with an alert of the fault, which has had so many pages. hasFired says that the
+// fault has already raised its own alert.
+func (o *occurrence) problems(a prometheus.Alert, pages int, hasFired bool) (all []string) {
+	if a.Name == o.alert && !hasFired && a.From.Sub(o.from) > maxAlertWait {
 		all = append(all, "LATE")
 	}
 	if a.Page && pages > maxPages {
