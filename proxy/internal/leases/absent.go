@@ -54,7 +54,8 @@ func (leases *partitionLeases) recordMemberAbsence(notClosedByClient bool) {
 	for i := range leases.spans {
 		if s := &leases.spans[i]; !s.refused {
 			entry.lost.addRanges(lostRange{partition: leases.partition, first: s.first, last: s.last})
-			hangs = hangs || now.Sub(s.acquiredAt) >= minIdle
+			// After a leader change, the member may have acknowledged in vain, and gone on through another replica.
+			hangs = hangs || (!s.void && now.Sub(s.acquiredAt) >= minIdle)
 		}
 	}
 
