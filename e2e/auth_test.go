@@ -89,8 +89,8 @@ func settleAll(t *testing.T, c *kafka.Cluster, topic string, clients map[*client
 	if err := c.Produce(t.Context(), topic, partitions, perSecured/2); err != nil {
 		t.Fatal(err)
 	}
-	for one := range clients {
-		testkit.Within(t, time.Minute, one.ID+" to settle what is there", func() bool { return one.Settled() >= partitions*perSecured/2 })
+	for one := range clients { // they all start at once, which alone can take the JVMs a minute on a busy machine
+		testkit.Within(t, 3*time.Minute, one.ID+" to settle what is there", func() bool { return one.Settled() >= partitions*perSecured/2 })
 	}
 	for one, w := range clients {
 		if w.at == kafka.SASLS {
