@@ -200,7 +200,7 @@ messy: ## check: fails the first time
 	if err := os.Remove(filepath.Join(c.dir, "stray")); err != nil {
 		t.Fatal(err)
 	}
-	c.releaseCheck("", false, "", `^messy +not run`)
+	c.releaseCheck("", false, "", `^messy +not run .* it has failed: see `)
 	c.releaseCheck("ONLY=messy", true, "messy", `^messy +passed .* after a failure on this commit`)
 }
 
