@@ -74,6 +74,29 @@ func TestUnseenEndOfLastDelivery(t *testing.T) {
 	}
 }
 
+func TestDeadLetterOfALastDeliveryThatALeaderChangeEnds(t *testing.T) {
+	for name, script := range map[string]func(*logtest.Delivery){
+		"its Reject is refused": func(d *logtest.Delivery) {
+			d.Ack(5.5, "reject", logtest.Refused, written)
+			d.Lapse(6, event.ReasonLeaderChanged)
+		},
+		"it is inferred": func(d *logtest.Delivery) {
+			d.Lapse(6, event.ReasonLeaderChanged)
+			letterAtLimit(d)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			l := new(logtest.Log)
+			m := l.Member("pod-a")
+			script(deliverAgain(m, 0, 0, logtest.Limit))
+			m.Deliver(60, 1, 1, 1).Ack(61, "accept")
+			expectBalance(t, viewOf(t, l, Options{}, ExternalFacts{}), Balance{Accepted: 1, DeadLetter: 1})
+			settled := ExternalFacts{Brokers: survey(62, 2, 0, 2)}
+			expectBalance(t, viewOf(t, l, Options{}, settled), Balance{Accepted: 1, DeadLetter: 1})
+		})
+	}
+}
+
 func TestUnseenEndInAPeriodWithoutTheDelivery(t *testing.T) {
 	for name, script := range unseenEnds {
 		l := new(logtest.Log)
