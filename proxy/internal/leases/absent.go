@@ -31,7 +31,7 @@ type absentMember struct {
 	clientID        string
 	lost            lostRecords // the records that it has yet to acknowledge
 	// excused: it is not known to hang, so its heartbeats do not count. The proxy or the broker has closed the
-	// connection, the records may not have arrived, or it has acknowledged some.
+	// connection, the broker has not responded, the records may not have arrived, or it has acknowledged some.
 	excused bool
 }
 
@@ -43,6 +43,10 @@ type absentMemberTracker struct {
 	mu          sync.Mutex
 	byPrincipal map[string]map[memberKey]absentMember
 }
+
+// RecordLostResponse records that the connection ends before the response to a request. So it was not idle: its client
+// has given up on a silent broker, and may go on through another replica of a gateway.
+func (c *Connection) RecordLostResponse() { c.hasLostResponse.Store(true) }
 
 // recordMemberAbsence records the member as absent if its connection has closed with work outstanding in this
 // partition.
@@ -63,7 +67,7 @@ func (leases *partitionLeases) recordMemberAbsence(notClosedByClient bool) {
 		return
 	}
 
-	entry.excused = notClosedByClient || !hangs
+	entry.excused = notClosedByClient || !hangs || leases.member.connection.hasLostResponse.Load()
 	if leases.client != nil {
 		entry.clientID = leases.client.ClientID
 	}
