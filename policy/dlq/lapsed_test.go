@@ -90,6 +90,32 @@ func TestLapsedAtTheLimit(t *testing.T) {
 	}
 }
 
+// The former leader archives a last delivery if nobody fetches from the new one in time.
+func TestLapsedBeforeTheNewLeaderDelivers(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.start(map[string]any{"infer": true, "on_failure": []string{"spool", "withhold"}})
+	r.keep(4)
+	for offset, a := range []policy.Acquisition{
+		{DeliveryCount: 4},
+		{DeliveryCount: 5, Forwarded: policy.Accept},
+		{DeliveryCount: 5, Forwarded: policy.Renew},
+		{DeliveryCount: 5},
+	} {
+		l := r.lapse(int64(offset), a.DeliveryCount)
+		l.Why = policy.LeaderChanged
+		l.NewLeaderUnseen = true
+		l.Acquired[0].Forwarded = a.Forwarded
+		r.policy.Lapsed(l)
+	}
+
+	for _, l := range r.letters("dlq.orders", 2) {
+		if offset := header(l, "__dlq.errors.offset"); offset != "2" && offset != "3" {
+			t.Errorf("offset %s has a dead letter, want only 2 and 3", offset)
+		}
+	}
+}
+
 // TestLostWithoutDeadLetter: records count as lost if there is no dead letter, whether none is configured or none could
 // be written.
 func TestLostWithoutDeadLetter(t *testing.T) {
@@ -102,6 +128,9 @@ func TestLostWithoutDeadLetter(t *testing.T) {
 		if !infer {
 			restarted := r.lapse(3, 5) // nobody knows whether it is lost
 			restarted.Why = policy.BrokerClosed
+			r.policy.Lapsed(restarted)
+			restarted.Why = policy.LeaderChanged
+			restarted.NewLeaderUnseen = true
 			r.policy.Lapsed(restarted)
 		}
 

@@ -61,9 +61,10 @@ func DeliveryFromProto(m *policyv1.Delivery) (*policy.Delivery, error) {
 // LapseToProto translates a lapse without its records. The result shares memory with l.
 func LapseToProto(l *policy.Lapse) *policyv1.Lapse {
 	return &policyv1.Lapse{
-		Delivery: DeliveryToProto(&l.Delivery),
-		Reason:   policyv1.LapseReason(l.Why) + 1,
-		Noticed:  timeToProto(l.At),
+		Delivery:        DeliveryToProto(&l.Delivery),
+		Reason:          policyv1.LapseReason(l.Why) + 1,
+		Noticed:         timeToProto(l.At),
+		NewLeaderUnseen: l.NewLeaderUnseen,
 	}
 }
 
@@ -73,7 +74,12 @@ func LapseFromProto(m *policyv1.Lapse) (*policy.Lapse, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &policy.Lapse{Delivery: *d, Why: policy.LapseReason(m.GetReason() - 1), At: timeFromProto(m.GetNoticed())}, nil
+	return &policy.Lapse{
+		Delivery:        *d,
+		Why:             policy.LapseReason(m.GetReason() - 1),
+		At:              timeFromProto(m.GetNoticed()),
+		NewLeaderUnseen: m.GetNewLeaderUnseen(),
+	}, nil
 }
 
 // DeliveryLimitToProto returns nil for a limit that is not set.

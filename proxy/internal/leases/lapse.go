@@ -40,28 +40,30 @@ func (leases *partitionLeases) sweepExpired(now time.Time) {
 
 // markLapsed marks the selected spans of a partition as lapsed, and queues the report to the observers.
 func (leases *partitionLeases) markLapsed(reason policy.LapseReason, selects func(*leaseSpan) bool) {
-	var ended, void []policy.Acquisition
+	var ended, void, voidWithoutNewLeader []policy.Acquisition
 	for i := range leases.spans {
 		if s := &leases.spans[i]; selects(s) {
 			s.lapsed = true
 			switch {
 			case leases.member.connection.tracker.onLapse == nil:
-			case s.void:
+			case s.sawNewLeader:
 				void = append(void, s.toAcquisition())
+			case s.void:
+				voidWithoutNewLeader = append(voidWithoutNewLeader, s.toAcquisition())
 			default:
 				ended = append(ended, s.toAcquisition())
 			}
 		}
 	}
 
-	leases.queueLapseReport(reason, ended)
-	leases.queueLapseReport(policy.LeaderChanged, void)
+	leases.queueLapseReport(policy.Lapse{Why: reason}, ended)
+	leases.queueLapseReport(policy.Lapse{Why: policy.LeaderChanged}, void)
+	leases.queueLapseReport(policy.Lapse{Why: policy.LeaderChanged, NewLeaderUnseen: true}, voidWithoutNewLeader)
 }
 
-// queueLapseReport queues a report to the observers. unlockAndReportLapses sends it.
-func (leases *partitionLeases) queueLapseReport(reason policy.LapseReason, ended []policy.Acquisition) {
+// queueLapseReport completes a report to the observers, and queues it. unlockAndReportLapses sends it.
+func (leases *partitionLeases) queueLapseReport(l policy.Lapse, ended []policy.Acquisition) {
 	if len(ended) > 0 {
-		l := policy.Lapse{Why: reason}
 		l.Client = leases.client
 		l.Group = leases.member.group
 		l.Member = leases.member.id
@@ -92,7 +94,7 @@ func (leases *partitionLeases) reportLapsesOfRedelivered(delivered []leaseSpan) 
 		}
 		return false
 	})
-	leases.queueLapseReport(policy.Redelivered, ended)
+	leases.queueLapseReport(policy.Lapse{Why: policy.Redelivered}, ended)
 }
 
 // isDueToLapse reports whether it is time to report the end of the span's lock.

@@ -11,7 +11,8 @@ import (
 
 // Brokers do not store which records are acquired. So when the leader of a partition changes, its leases are void, and
 // the records come again with the same delivery count, even if that was the last. No message says so: the tracker
-// concludes it from later deliveries and from errors.
+// concludes it from later deliveries and from errors. Only a delivery is proof that they come again, because the former
+// leader's timers keep running, and its writes succeed until the new leader has loaded the share partition.
 
 // shareKey identifies a partition in a group.
 type shareKey struct {
@@ -96,6 +97,7 @@ func (e *leaderEvidence) voidStaleLeases(leases *partitionLeases) {
 		}
 		if (deposed && s.isLockedAt(e.deliveredAt)) || isRedeliveredWithSameCount(e.delivered, s) {
 			s.void = true
+			s.sawNewLeader = true
 		}
 	}
 }

@@ -4,6 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
 	"github.com/ackproxy/ackproxy/policy"
 )
 
@@ -53,6 +55,37 @@ func TestLeaderChange(t *testing.T) {
 		s.Sweep()
 		if first.connection.End(policy.ConnectionClosed, nil); len(got) != 1 || got[0] != c.want || len(s.shared) != 0 {
 			t.Errorf("%s: reasons %v, want %v; %d share partitions are left", name, got, c.want, len(s.shared))
+		}
+	}
+}
+
+// Until the new leader has delivered, the former one may archive a last delivery.
+func TestLapseSaysWhetherTheNewLeaderWasSeen(t *testing.T) {
+	for _, newLeaderDelivers := range []bool{false, true} {
+		var got []policy.Lapse
+		s := New(0, func(l *policy.Lapse) { got = append(got, *l) })
+		now := clock(s)
+		deliver := func(member string, broker int32, r Range) *Member {
+			m, a := s.Connection().Member([]byte("g"), []byte(member)), answer(*now, Delivery{at, []Range{r}, nil})
+			a.Client = &policy.Client{Conn: &policy.Conn{BrokerID: broker}}
+			m.RecordDeliveries(a)
+			return m
+		}
+
+		first := deliver("first", 1, Range{7, 8, 5})
+		refused := accepts(*now, 7, 7)
+		refused.Reply.Partitions[0].ErrorCode = kerr.UnknownTopicOrPartition.Code
+		first.Settle(refused)
+		if newLeaderDelivers {
+			deliver("second", 2, Range{9, 9, 1})
+		}
+		first.connection.End(policy.ConnectionClosed, nil)
+
+		if len(got) != 1 || got[0].Why != policy.LeaderChanged || got[0].NewLeaderUnseen == newLeaderDelivers {
+			t.Fatalf("the new leader delivers: %v; lapses: %+v", newLeaderDelivers, got)
+		}
+		if a := got[0].Acquired; len(a) != 2 || a[0].Forwarded != policy.Accept || a[1].Forwarded != 0 {
+			t.Errorf("acquisitions: got %+v, want 7 with its Accept, and 8 without", a)
 		}
 	}
 }

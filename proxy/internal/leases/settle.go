@@ -76,6 +76,9 @@ func (m *Member) Settle(o *policy.Outcome) {
 func (leases *partitionLeases) markRefusedAcks(pieces []policy.Piece, receivedAt time.Time) {
 	leases.editForwardedSpans(pieces, func(s *leaseSpan, ack offsetRange) bool {
 		s.refused = s.refused || (ack.ackType != policy.Renew && !s.isLockedAt(receivedAt))
+		if s.void && ack.ackType == policy.Accept && s.forwardedAckType != policy.Reject { // no policy may have seen it
+			s.forwardedAckType = policy.Accept
+		}
 		return true
 	})
 }

@@ -19,6 +19,7 @@ type leaseSpan struct {
 	records          *recordBlob   // nil: not kept
 	lapsed           bool          // observers know that the lock has run out
 	void             bool          // the leader has changed since the delivery
+	sawNewLeader     bool          // it is void, and the new leader has delivered records
 	refused          bool          // the member has acknowledged it too late, so its work is over
 	forwardedAckType int8          // type of the last forwarded acknowledgement; 0: none
 	dense            bool          // there is a record at each offset

@@ -402,7 +402,8 @@ const (
 	LapseReason_LAPSE_REASON_REDELIVERED LapseReason = 5
 	// The broker ended the connection. Even records on their last delivery may come again.
 	LapseReason_LAPSE_REASON_BROKER_CLOSED LapseReason = 6
-	// The partition has a new leader. The records come again with the same delivery count.
+	// The partition has a new leader. The records come again with the same delivery count. But the former leader
+	// archives a last delivery if its lock expires before the group's first fetch from the new one.
 	LapseReason_LAPSE_REASON_LEADER_CHANGED LapseReason = 7
 )
 
@@ -3282,9 +3283,11 @@ type Lapse struct {
 	Delivery *Delivery   `protobuf:"bytes,1,opt,name=delivery,proto3" json:"delivery,omitempty"`
 	Reason   LapseReason `protobuf:"varint,2,opt,name=reason,proto3,enum=ackproxy.policy.v1.LapseReason" json:"reason,omitempty"`
 	// When ackproxy noticed the lapse.
-	Noticed       *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=noticed,proto3" json:"noticed,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Noticed *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=noticed,proto3" json:"noticed,omitempty"`
+	// Set for LAPSE_REASON_LEADER_CHANGED if ackproxy has seen no delivery of the new leader.
+	NewLeaderUnseen bool `protobuf:"varint,4,opt,name=new_leader_unseen,json=newLeaderUnseen,proto3" json:"new_leader_unseen,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Lapse) Reset() {
@@ -3336,6 +3339,13 @@ func (x *Lapse) GetNoticed() *timestamppb.Timestamp {
 		return x.Noticed
 	}
 	return nil
+}
+
+func (x *Lapse) GetNewLeaderUnseen() bool {
+	if x != nil {
+		return x.NewLeaderUnseen
+	}
+	return false
 }
 
 // Reply has the parts of the broker's answer that concern acknowledgements, before the edits of policies.
@@ -4428,11 +4438,12 @@ const file_ackproxy_policy_v1_policy_proto_rawDesc = "" +
 	" \x03(\v2\x1f.ackproxy.policy.v1.AcquisitionR\bacquired\x12\x18\n" +
 	"\amarkers\x18\v \x03(\x03R\amarkers\x125\n" +
 	"\bthrottle\x18\f \x01(\v2\x19.google.protobuf.DurationR\bthrottle\x12H\n" +
-	"\x0edelivery_limit\x18\r \x01(\v2!.ackproxy.policy.v1.DeliveryLimitR\rdeliveryLimit\"\xb0\x01\n" +
+	"\x0edelivery_limit\x18\r \x01(\v2!.ackproxy.policy.v1.DeliveryLimitR\rdeliveryLimit\"\xdc\x01\n" +
 	"\x05Lapse\x128\n" +
 	"\bdelivery\x18\x01 \x01(\v2\x1c.ackproxy.policy.v1.DeliveryR\bdelivery\x127\n" +
 	"\x06reason\x18\x02 \x01(\x0e2\x1f.ackproxy.policy.v1.LapseReasonR\x06reason\x124\n" +
-	"\anoticed\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\anoticed\"\x9f\x02\n" +
+	"\anoticed\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\anoticed\x12*\n" +
+	"\x11new_leader_unseen\x18\x04 \x01(\bR\x0fnewLeaderUnseen\"\x9f\x02\n" +
 	"\x05Reply\x124\n" +
 	"\x05state\x18\x01 \x01(\x0e2\x1e.ackproxy.policy.v1.ReplyStateR\x05state\x12/\n" +
 	"\x05after\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x05after\x12\x1d\n" +
