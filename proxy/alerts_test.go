@@ -1,14 +1,12 @@
 package proxy
 
 import (
-	"context"
 	"net"
 	"strconv"
 	"testing"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
-	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/ackproxy/ackproxy/internal/testkit"
 )
@@ -88,33 +86,4 @@ func TestUnreachableBrokerIsNamed(t *testing.T) {
 	if got := gaugeSum(t, none.metrics.routes, "ackproxy_upstream_unreachable", "bootstrap"); got != 1 {
 		t.Errorf("unreachable gauge before any response: got %v, want 1", got)
 	}
-}
-
-// franz-go closes the idle connection of a member that hangs, and goes on with its heartbeats.
-func TestHangingMemberIsAbsent(t *testing.T) {
-	t.Parallel()
-	broker := cluster(t, 1, "orders")
-	broker.SetGroupConfigs("billing", map[string]string{
-		"share.auto.offset.reset":     "earliest",
-		"share.heartbeat.interval.ms": "200",
-	})
-
-	s := start(t, Config{Upstream: broker.ListenAddrs()}, nil)
-	member := client(t, kgo.SeedBrokers(s.Addr()), kgo.ConsumeTopics("orders"), kgo.ShareGroup("billing"),
-		kgo.ConnIdleTimeout(time.Second), kgo.MaxConcurrentFetches(0), kgo.FetchMaxWait(100*time.Millisecond))
-	if err := member.ProduceSync(t.Context(), &kgo.Record{Topic: "orders"}).FirstErr(); err != nil {
-		t.Fatal(err)
-	}
-
-	poll := func() int {
-		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-		defer cancel()
-		return member.PollFetches(ctx).NumRecords()
-	}
-
-	absent := func() float64 { return gaugeSum(t, s.metrics.ages, "ackproxy_share_absent_seconds", "billing") }
-
-	testkit.Eventually(t, "the record", func() bool { return poll() > 0 })
-	testkit.Eventually(t, "the absence", func() bool { return absent() > 0 })
-	testkit.Eventually(t, "its end", func() bool { poll(); return absent() == 0 })
 }

@@ -44,9 +44,9 @@ type absentMemberTracker struct {
 	byPrincipal map[string]map[memberKey]absentMember
 }
 
-// RecordLostResponse records that the connection ends before the response to a request. So it was not idle: its client
-// has given up on a silent broker, and may go on through another replica of a gateway.
-func (c *Connection) RecordLostResponse() { c.hasLostResponse.Store(true) }
+// RecordAbandonedRequest records that the client has closed the connection before the response to a request. So it was
+// not idle: the client has given up on a silent broker, and may go on through another replica of a gateway.
+func (c *Connection) RecordAbandonedRequest() { c.hasAbandonedRequest.Store(true) }
 
 // recordMemberAbsence records the member as absent if its connection has closed with work outstanding in this
 // partition.
@@ -67,7 +67,7 @@ func (leases *partitionLeases) recordMemberAbsence(notClosedByClient bool) {
 		return
 	}
 
-	entry.excused = notClosedByClient || !hangs || leases.member.connection.hasLostResponse.Load()
+	entry.excused = notClosedByClient || !hangs || leases.member.connection.hasAbandonedRequest.Load()
 	if leases.client != nil {
 		entry.clientID = leases.client.ClientID
 	}

@@ -12,9 +12,9 @@ import (
 
 // Connection holds the leases of one client connection, for all members that use it.
 type Connection struct {
-	tracker         *Tracker
-	hasFetched      atomic.Bool // the client has sent a ShareFetch over it
-	hasLostResponse atomic.Bool // it has ended before the response to a request
+	tracker             *Tracker
+	hasFetched          atomic.Bool // the client has sent a ShareFetch over it
+	hasAbandonedRequest atomic.Bool // the client has closed it before the response to a request
 
 	// mu guards the rest, and the members with their partitions and blobs.
 	mu       sync.Mutex
