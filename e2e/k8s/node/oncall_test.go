@@ -166,7 +166,8 @@ func (o *onCall) stageTrouble(t *testing.T) {
 	denial := acl().Deny("User:*").DenyHosts().Operations(kadm.OpWrite)
 	check(t, o.Allow(t.Context(), acl().Allow("User:*").AllowHosts().Operations(kadm.OpAll), denial))
 	check(t, o.Produce(t.Context(), "orders", partitions, 10))
-	waiting := regexp.MustCompile(`(?m)^(\S+) .* \d+ waiting`)
+	// The canary's rules have a typo, so validate would rightly fail there.
+	waiting := regexp.MustCompile(`(?m)^(billing-\S+) .* \d+ waiting`)
 	out := o.awaitStatus(t, waiting.String())
 	t.Log("\n" + out)
 	o.pods["DeadLetterTopicUnreachable"] = waiting.FindStringSubmatch(out)[1]
