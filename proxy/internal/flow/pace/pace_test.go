@@ -39,10 +39,14 @@ func (w *worker) limit() (records int32, eased bool) {
 
 // fetch gets up to so many records from a broker, as far as the cap allows.
 func (w *worker) fetch(broker int32, waiting int32) leases.Delivery {
+	return w.fetchWithCount(broker, waiting, 1)
+}
+
+func (w *worker) fetchWithCount(broker int32, waiting int32, deliveryCount int16) leases.Delivery {
 	limit, _ := w.limit()
 	d := leases.Delivery{Partition: policy.PartitionID{Index: broker}}
 	if n := int64(min(limit, waiting)); n > 0 {
-		d.Ranges = []leases.Range{{First: w.next, Last: w.next + n - 1, Count: 1}}
+		d.Ranges = []leases.Range{{First: w.next, Last: w.next + n - 1, Count: deliveryCount}}
 		w.next += n
 	}
 

@@ -72,6 +72,24 @@ func TestFailuresDoNotRaiseTheBatchSize(t *testing.T) {
 	}
 }
 
+func TestRejectsAfterRetriesDoNotRaiseTheBatchSize(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := pausedWorker(groupPause)
+		for range 200 {
+			for count := int16(1); count <= 5; count++ {
+				d := w.fetchWithCount(0, 500, count)
+				time.Sleep(time.Millisecond)
+				if count < 5 {
+					w.acknowledge(d, policy.Release)
+				} else {
+					w.acknowledge(d, policy.Reject)
+				}
+			}
+		}
+		w.wantBatchesWithinLock(t, 3)
+	})
+}
+
 func TestFinalRejectsRaiseTheBatchSize(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := pausedWorker(groupPause)
