@@ -44,8 +44,8 @@ type absentMemberTracker struct {
 	byPrincipal map[string]map[memberKey]absentMember
 }
 
-// RecordAbandonedRequest records that the client has closed the connection before the response to a request. So it was
-// not idle: the client has given up on a silent broker, and may go on through another replica of a gateway.
+// RecordAbandonedRequest records that the connection has closed before the response to a request. So it was not
+// idle: the client has given up on its broker, and may go on through another replica of a gateway.
 func (c *Connection) RecordAbandonedRequest() { c.hasAbandonedRequest.Store(true) }
 
 // recordMemberAbsence records the member as absent if its connection has closed with work outstanding in this

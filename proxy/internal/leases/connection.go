@@ -14,7 +14,7 @@ import (
 type Connection struct {
 	tracker             *Tracker
 	hasFetched          atomic.Bool // the client has sent a ShareFetch over it
-	hasAbandonedRequest atomic.Bool // the client has closed it before the response to a request
+	hasAbandonedRequest atomic.Bool // it has closed before the response to a request
 
 	// mu guards the rest, and the members with their partitions and blobs.
 	mu       sync.Mutex
