@@ -124,6 +124,9 @@ func why(s *story.Story, at place, facts *seen) string {
 			return "the leader changed during the last delivery"
 		}
 	}
+	if s.Cause == story.UnansweredFetch && facts.unansweredUntil.After(s.Last.To.At().Add(-story.MaxSkew)) {
+		return "a later fetch had no response"
+	}
 	for _, l := range s.Gaps {
 		if strings.Contains(l.What, "killed") {
 			return l.What

@@ -139,12 +139,23 @@ func (l *log) missed(got []delivery) bool {
 	})
 }
 
+// unansweredUntil returns when the last fetch ended that the log calls unanswered.
+func (l *log) unansweredUntil() (until time.Time) {
+	for _, e := range l.control {
+		if e.Control.Kind == event.KindUnanswered && e.Control.To.After(until) {
+			until = e.Control.To
+		}
+	}
+	return until
+}
+
 // judge compares the log's statement about each record with the facts.
 func (r *run) judge(s *seen) (*Result, error) {
 	l, err := r.read()
 	if err != nil {
 		return nil, err
 	}
+	s.unansweredUntil = l.unansweredUntil()
 	result := &Result{sample: map[place]story.State{}}
 	states, unknown := map[string]int{}, map[string]int{}
 	for p := range int32(partitions) {

@@ -128,3 +128,19 @@ func TestTellWithLimit(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyALaterUnansweredFetchIsAReason(t *testing.T) {
+	delivered := time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)
+	last := &story.Delivery{To: &story.Event{}}
+	last.To.Time.Event = &delivered
+	told := &story.Story{Result: story.Result{State: story.Unknown, Cause: story.UnansweredFetch}, Last: last}
+	for until, want := range map[time.Time]bool{
+		{}:                          false,
+		delivered.Add(-time.Minute): false,
+		delivered.Add(time.Minute):  true,
+	} {
+		if reason := why(told, place{}, &seen{unansweredUntil: until}); (reason != "") != want {
+			t.Errorf("unanswered until %v: got the reason %q, want one: %v", until, reason, want)
+		}
+	}
+}

@@ -36,6 +36,8 @@ type seen struct {
 	atKill  map[place]bool // records that were produced within killWindow of the kill of a proxy
 	limit   int            // the group's first delivery limit
 	resetAt time.Time      // when partition 0 was reset; zero: never
+
+	unansweredUntil time.Time // the end of the last fetch without a response, by the log
 }
 
 // killWindow covers the fetches that a killed proxy leaves at the broker. The broker does not notice that their
