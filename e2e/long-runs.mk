@@ -53,7 +53,7 @@ slow-dns: install-clients ## check: slow down DNS and move the broker, beside di
 	unshare --net --mount go test -tags slowbrokers -v -count 1 -parallel 4 -timeout 60m -run TestSlowDNS ./e2e
 
 soak.needs = root namespaces nft prometheus
-soak: ## check: compare proxied and direct consumers under faults, and check the alerts; SOAK=-h lists the options; needs root (70 minutes)
+soak: ## check: compare proxied and direct consumers under faults, and check the alerts; SOAK=-h lists the options; needs root (100 minutes)
 	go run ./e2e/soak $(SOAK)
 
 ##@ Long runs: injected faults
@@ -169,7 +169,7 @@ k8s-api: ## check: test the charts on a Kubernetes API server; the first run bui
 
 # Each test sets up a network of its own.
 k8s-pods.needs = root namespaces micromamba containerd runc
-k8s-pods: ## check: test real pods with kubelet, containerd and runc; needs root
+k8s-pods: ## check: test real pods with kubelet, containerd and runc; needs root (an hour)
 	e2e/k8s/cluster/build.sh
 	go mod download
 	go test -tags k8s -count 1 -run TestDownloads ./e2e/k8s/node
@@ -189,7 +189,7 @@ k8s-pods: ## check: test real pods with kubelet, containerd and runc; needs root
 
 k8s-plugin: export CLUSTER_PREBUILT = 1
 k8s-plugin.needs = root namespaces micromamba containerd runc
-k8s-plugin: ## check: handle an incident in real pods with "kubectl ackproxy" and the ACLs of the roles; needs root
+k8s-plugin: ## check: handle an incident in real pods with "kubectl ackproxy" and the ACLs of the roles; needs root (20 minutes)
 	e2e/k8s/cluster/build.sh
 	go mod download
 	go test -tags k8s -count 1 -run TestDownloads ./e2e/k8s/node
