@@ -105,6 +105,21 @@ func checkLetter(told *story.Story, at place, s *seen) string {
 	return ""
 }
 
+// mayHaveUsedUpDeliveries reports whether the fetches without a response since a delivery can reach the delivery limit.
+// A proxy that did not know the limit must allow for any.
+func (s *seen) mayHaveUsedUpDeliveries(last *story.Delivery) bool {
+	since := last.To.At().Add(-story.MaxSkew)
+	limit := s.limit
+	fetches := 0
+	for _, c := range s.unanswered {
+		if c.To.After(since) {
+			fetches += int(c.Fetches.Count)
+			limit = min(limit, c.Fetches.DeliveryLimit)
+		}
+	}
+	return fetches > 0 && last.Count+fetches >= limit
+}
+
 // why returns the cause of an unknown state, as lines or ledgers show it; "": they have none.
 func why(s *story.Story, at place, facts *seen) string {
 	if s.Cause == story.AmbiguousOrder && facts.closeToReset(at) {
@@ -124,8 +139,8 @@ func why(s *story.Story, at place, facts *seen) string {
 			return "the leader changed during the last delivery"
 		}
 	}
-	if s.Cause == story.UnansweredFetch && facts.unansweredUntil.After(s.Last.To.At().Add(-story.MaxSkew)) {
-		return "a later fetch had no response"
+	if s.Cause == story.UnansweredFetch && facts.mayHaveUsedUpDeliveries(s.Last) {
+		return "later fetches had no response"
 	}
 	for _, l := range s.Gaps {
 		if strings.Contains(l.What, "killed") {

@@ -139,14 +139,14 @@ func (l *log) missed(got []delivery) bool {
 	})
 }
 
-// unansweredUntil returns when the last fetch ended that the log calls unanswered.
-func (l *log) unansweredUntil() (until time.Time) {
+// unansweredFetches returns the events that count fetches without a response.
+func (l *log) unansweredFetches() (events []*event.Control) {
 	for _, e := range l.control {
-		if e.Control.Kind == event.KindUnanswered && e.Control.To.After(until) {
-			until = e.Control.To
+		if e.Control.Kind == event.KindUnanswered {
+			events = append(events, e.Control)
 		}
 	}
-	return until
+	return events
 }
 
 // judge compares the log's statement about each record with the facts.
@@ -155,7 +155,7 @@ func (r *run) judge(s *seen) (*Result, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.unansweredUntil = l.unansweredUntil()
+	s.unanswered = l.unansweredFetches()
 	result := &Result{sample: map[place]story.State{}}
 	states, unknown := map[string]int{}, map[string]int{}
 	for p := range int32(partitions) {

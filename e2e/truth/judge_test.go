@@ -129,18 +129,25 @@ func TestTellWithLimit(t *testing.T) {
 	}
 }
 
-func TestOnlyALaterUnansweredFetchIsAReason(t *testing.T) {
+func TestUnansweredFetchesAsAReason(t *testing.T) {
 	delivered := time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)
-	last := &story.Delivery{To: &story.Event{}}
+	last := &story.Delivery{Count: 3, To: &story.Event{}}
 	last.To.Time.Event = &delivered
 	told := &story.Story{Result: story.Result{State: story.Unknown, Cause: story.UnansweredFetch}, Last: last}
-	for until, want := range map[time.Time]bool{
-		{}:                          false,
-		delivered.Add(-time.Minute): false,
-		delivered.Add(time.Minute):  true,
+
+	for name, c := range map[string]struct {
+		after   time.Duration
+		fetches event.UnansweredFetches
+		want    bool
+	}{
+		"enough to reach the limit": {time.Minute, event.UnansweredFetches{Count: 2, DeliveryLimit: 5}, true},
+		"too few":                   {time.Minute, event.UnansweredFetches{Count: 1, DeliveryLimit: 5}, false},
+		"with an unknown limit":     {time.Minute, event.UnansweredFetches{Count: 1}, true},
+		"before the delivery":       {-time.Minute, event.UnansweredFetches{Count: 9}, false},
 	} {
-		if reason := why(told, place{}, &seen{unansweredUntil: until}); (reason != "") != want {
-			t.Errorf("unanswered until %v: got the reason %q, want one: %v", until, reason, want)
+		facts := &seen{limit: 5, unanswered: []*event.Control{{To: delivered.Add(c.after), Fetches: &c.fetches}}}
+		if reason := why(told, place{}, facts); (reason != "") != c.want {
+			t.Errorf("%s: got the reason %q, want one: %v", name, reason, c.want)
 		}
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/ackproxy/ackproxy/e2e/client"
 	"github.com/ackproxy/ackproxy/e2e/deadletter"
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
 // place is a record's partition and offset.
@@ -37,7 +38,7 @@ type seen struct {
 	limit   int            // the group's first delivery limit
 	resetAt time.Time      // when partition 0 was reset; zero: never
 
-	unansweredUntil time.Time // the end of the last fetch without a response, by the log
+	unanswered []*event.Control // the fetches without a response, by the log
 }
 
 // killWindow covers the fetches that a killed proxy leaves at the broker. The broker does not notice that their
