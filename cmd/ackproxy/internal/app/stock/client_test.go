@@ -3,6 +3,7 @@ package stock
 import (
 	"net"
 	"net/rpc"
+	"reflect"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -19,12 +20,16 @@ type fakeServer struct {
 	syncs, events, missed atomic.Int64
 	knowsLimit            atomic.Bool
 	limit                 Limit
+	lastEvent             atomic.Pointer[Event]
 }
 
 func (s *fakeServer) Sync(u Update, status *Status) error {
 	s.syncs.Add(1)
 	s.events.Add(int64(len(u.Events)))
 	s.missed.Add(int64(u.Missed))
+	if n := len(u.Events); n > 0 {
+		s.lastEvent.Store(&u.Events[n-1])
+	}
 	if s.knowsLimit.Load() {
 		status.Limits = map[string]Limit{u.Groups[0]: s.limit}
 	}
@@ -103,5 +108,30 @@ func TestRequestCountsNeedDeliveries(t *testing.T) {
 		if got := [2]int64{plugin.events.Load(), plugin.missed.Load()}; got != want || err != nil {
 			t.Errorf("deliveries: %v: got %v sent and missed events and the error %v, want %v", logsDeliveries, got, err, want)
 		}
+	}
+}
+
+func TestLapseReachesThePluginWithoutRecords(t *testing.T) {
+	newLapse := func() *policy.Lapse {
+		l := &policy.Lapse{Why: policy.LeaderChanged, NewLeaderUnseen: true, At: time.Unix(1_800_000_000, 0).UTC()}
+		l.Group = "billing"
+		l.Acquired = []policy.Acquisition{
+			{First: 3, Last: 3, DeliveryCount: 5},
+			{First: 4, Last: 4, DeliveryCount: 5, Forwarded: policy.Accept},
+		}
+		return l
+	}
+
+	c, plugin := connectToFake(t)
+	lapse := newLapse()
+	lapse.Records = struct{ policy.Records }{} // gob cannot encode it
+	RemoteDLQ{Client: c}.Lapsed(lapse)
+	clear(lapse.Acquired) // the proxy reuses it
+
+	if err := c.syncWithPlugin(); err != nil {
+		t.Fatal(err)
+	}
+	if got, want := plugin.lastEvent.Load().Lapse, newLapse(); !reflect.DeepEqual(got, want) {
+		t.Errorf("got %+v, want %+v", got, want)
 	}
 }
