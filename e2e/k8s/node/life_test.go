@@ -5,6 +5,7 @@ package node
 import (
 	"encoding/json"
 	"fmt"
+	"math"
 	"os"
 	"path/filepath"
 	"strings"
@@ -89,10 +90,7 @@ func life(t *testing.T, logs string) {
 	}
 	run(t, "", "kubectl", "delete", "pod/producer", "--timeout", "60s")
 	for _, group := range groups {
-		testkit.Within(t, 2*time.Minute, group+" settles all records", func() bool {
-			lag, err := c.ShareLag(t.Context(), group, "work", 4)
-			return err == nil && lag == 0
-		})
+		awaitNoLag(t, c, group)
 	}
 	with, without := read(t, kept, "labelled"), read(t, kept, "bare")
 	t.Logf("%d deletions and %d rollouts of each Deployment; with the sidecar: %+v; without: %+v", deletions, rollouts, with, without)
@@ -100,6 +98,24 @@ func life(t *testing.T, logs string) {
 		t.Errorf("with the sidecar, acknowledgements were lost: %+v", with)
 	}
 	killed(t)
+}
+
+// awaitNoLag waits for as long as the group's lag falls. The slower the machine, the longer the pods take to start,
+// and the larger the backlog.
+func awaitNoLag(t *testing.T, c *kafka.Cluster, group string) {
+	t.Helper()
+	for lowest := int64(math.MaxInt64); lowest > 0; {
+		what := fmt.Sprintf("the lag of %s to fall below %d", group, lowest)
+		testkit.Within(t, 2*time.Minute, what, func() bool {
+			time.Sleep(time.Second)
+			lag, err := c.ShareLag(t.Context(), group, "work", 4)
+			if err != nil || lag >= lowest {
+				return false
+			}
+			lowest = lag
+			return true
+		})
+	}
 }
 
 // keep links all logs of the consumers into a folder: kubelet deletes those of a pod with the pod.
