@@ -64,7 +64,7 @@ func checkState(told *story.Story, at place, s *seen) string {
 }
 
 // checkLedgers checks how a record was settled, which brokers do not tell: it must be what a member did with the
-// highest delivery count.
+// last delivery.
 func checkLedgers(told *story.Story, at place, s *seen) string {
 	if !told.State.Settled() || told.State == story.NoRecord {
 		return ""
@@ -83,8 +83,10 @@ func checkLedgers(told *story.Story, at place, s *seen) string {
 func checkLast(told *story.Story, last *story.Delivery, at place, s *seen) string {
 	got := slices.DeleteFunc(slices.Clone(s.got[at]), func(d delivery) bool { return s.wasReset(at) && !s.absent[at] && d.at.Before(s.resetAt) })
 	kind := map[story.State]string{story.Accepted: "accept", story.Rejected: "reject"}[last.State]
+	// A former leader counts on after an expired lock, even if it cannot store that. The new leader's count is then lower.
+	mayBeLater := func(d delivery) bool { return d.count > last.Count && last.At.Sub(d.at) <= story.MaxSkew }
 	switch {
-	case last.Count > 0 && !s.absent[at] && slices.ContainsFunc(got, func(d delivery) bool { return d.count > last.Count }):
+	case last.Count > 0 && !s.absent[at] && slices.ContainsFunc(got, mayBeLater):
 		return fmt.Sprintf("%s as delivery %d, and a member got a later one", told.State, last.Count)
 	case (told.State == story.Accepted) != (kind == "accept"), kind == "" && last.Count < s.limit:
 		return fmt.Sprintf("%s, but delivery %d of %d ended as %s", told.State, last.Count, s.limit, last.State)

@@ -151,3 +151,21 @@ func TestUnansweredFetchesAsAReason(t *testing.T) {
 		}
 	}
 }
+
+func TestHigherCountIsWrongUnlessItCameEarlier(t *testing.T) {
+	at := place{1, 7}
+	delivered := time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)
+	last := &story.Delivery{Count: 1, At: delivered, State: story.Accepted, To: &story.Event{}}
+	last.To.Actor.MemberID = "m"
+	told := &story.Story{Result: story.Result{State: story.Accepted}, Last: last}
+
+	for after, wantWrong := range map[time.Duration]bool{-time.Minute: false, -time.Second: true, time.Minute: true} {
+		got := []delivery{
+			{client: "m", count: 1, at: delivered, kind: "accept"},
+			{client: "other", count: 2, at: delivered.Add(after), kind: "accept"},
+		}
+		if wrong := checkLedgers(told, at, &seen{got: map[place][]delivery{at: got}}); (wrong != "") != wantWrong {
+			t.Errorf("delivery 2 came %v after delivery 1: got %q, want a complaint: %v", after, wrong, wantWrong)
+		}
+	}
+}
