@@ -53,7 +53,7 @@ slow-dns: install-clients ## check: slow down DNS and move the broker, beside di
 	unshare --net --mount go test -tags slowbrokers -v -count 1 -parallel 4 -timeout 60m -run TestSlowDNS ./e2e
 
 soak.needs = root namespaces nft prometheus
-soak: ## check: compare proxied and direct consumers under faults, and check the alerts; SOAK=-h lists the options; needs root (100 minutes)
+soak: ## check: compare proxied and direct consumers under faults, and check the alerts; SOAK=-h lists the options; needs root (80 minutes)
 	go run ./e2e/soak $(SOAK)
 
 ##@ Long runs: injected faults
