@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -32,6 +33,14 @@ spec:
   containers:
     - {name: shop, image: "registry.example.com/client:1", args: [-bootstrap, "BROKER", -topic, orders, -mode, produce, -interval, 1s]}
 `
+
+// containerIDs lists the containers of all pods. kubectl visits the fields of a pod in a random order.
+func containerIDs(t *testing.T) string {
+	t.Helper()
+	ids := strings.Fields(run(t, "", "kubectl", "get", "pods", "-o", "jsonpath={..containerID}"))
+	slices.Sort(ids)
+	return strings.Join(ids, " ")
+}
 
 // TestRulesInPods changes the rules of a running sidecar and of a running gateway.
 func TestRulesInPods(t *testing.T) {
@@ -60,14 +69,14 @@ func TestRulesInPods(t *testing.T) {
 	})
 	run(t, manifest, "kubectl", "create", "-f", "-")
 	await("billing", `"type":"reject"`)
-	before := run(t, "", "kubectl", "get", "pods", "-o", "jsonpath={..containerID}")
+	before := containerIDs(t)
 
 	began := time.Now()
 	apply("rules: [{name: retry, match: {type: reject}, do: {change: release}}, {name: far, match: {type: renew, offsets: 12000000}, do: {change: reject}}]")
 	await("billing", `"rules":["retry"]`)
 	await("gateway", "offsets 12000000")
 	t.Logf("both have the new rules after %v", time.Since(began).Round(time.Second))
-	if after := run(t, "", "kubectl", "get", "pods", "-o", "jsonpath={..containerID}"); after != before {
+	if after := containerIDs(t); after != before {
 		t.Errorf("the containers were %s, and are %s", before, after)
 	}
 }
@@ -96,7 +105,7 @@ func TestPauseInPods(t *testing.T) {
 	}
 	check(t, c.Produce(t.Context(), "orders", partitions, 10))
 	await(`"type":"share.ack"`, 2)
-	before := run(t, "", "kubectl", "get", "pods", "-o", "jsonpath={..containerID}")
+	before := containerIDs(t)
 
 	for round := 1; round <= 3; round++ {
 		began := time.Now()
@@ -119,7 +128,7 @@ func TestPauseInPods(t *testing.T) {
 			t.Errorf("the ConfigMap has %q, want it as before", text)
 		}
 	}
-	if after := run(t, "", "kubectl", "get", "pods", "-o", "jsonpath={..containerID}"); after != before {
+	if after := containerIDs(t); after != before {
 		t.Errorf("the containers were %s, and are %s", before, after)
 	}
 }
