@@ -69,6 +69,7 @@ func TestRulesInPods(t *testing.T) {
 	})
 	run(t, manifest, "kubectl", "create", "-f", "-")
 	await("billing", `"type":"reject"`)
+	run(t, "", "kubectl", "wait", "--for", "condition=Ready", "--timeout", "120s", "pod", "--all") // the status lags behind the log
 	before := containerIDs(t)
 
 	began := time.Now()
