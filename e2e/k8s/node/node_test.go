@@ -62,7 +62,7 @@ func node(t *testing.T) string {
 	run(t, "", "sh", "-c", "ip link set lo up && ip link add node0 type bridge && ip addr add "+nodeIP+"/24 dev node0 && ip link set node0 up")
 	serveDNS(t)
 	t.Setenv("CLUSTER_NODES", "0")
-	t.Setenv("CLUSTER_PORT", "46500")
+	t.Setenv("CLUSTER_PORT", "6500") // below the ephemeral ports, which the API server's connections to etcd take
 	t.Cleanup(func() { run(t, "", "../cluster/down.sh", "--delete") })
 	t.Setenv("KUBECONFIG", strings.TrimSpace(run(t, "", "../cluster/up.sh")))
 	bin := strings.TrimSpace(run(t, "", "../cluster/path.sh"))
@@ -82,6 +82,9 @@ func node(t *testing.T) string {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
+		if t.Failed() {
+			logPods(t, dir)
+		}
 		run(t, "", "kubectl", "delete", "deployment,job,pod", "--all", "--all-namespaces", "--timeout", "120s")
 		if err := cmd.Process.Signal(syscall.SIGTERM); err != nil {
 			t.Error(err)
@@ -95,6 +98,17 @@ func node(t *testing.T) string {
 	run(t, "", "kubectl", "wait", "--for", "create", "--timeout", "60s", "node/real")
 	run(t, "", "kubectl", "wait", "--for", "condition=Ready", "--timeout", "120s", "node/real")
 	return filepath.Join(dir, "logs")
+}
+
+// logPods logs why pods may not run. The clean-up deletes all of that.
+func logPods(t *testing.T, dir string) {
+	t.Helper()
+	cmd := exec.Command("sh", "-c", `kubectl get nodes,pods --all-namespaces -o wide
+		kubectl events --all-namespaces --types Warning
+		tail -n 20 kubelet.log containerd.log logs/*/*/*.log`)
+	cmd.Dir = dir
+	out, _ := cmd.CombinedOutput() // tail fails if no container has started
+	t.Logf("%s", out)
 }
 
 // images builds the images that the pods use.
