@@ -5,7 +5,6 @@ package node
 import (
 	"encoding/json"
 	"fmt"
-	"math"
 	"os"
 	"path/filepath"
 	"strings"
@@ -100,22 +99,14 @@ func life(t *testing.T, logs string) {
 	killed(t)
 }
 
-// awaitNoLag waits for as long as the group's lag falls. The slower the machine, the longer the pods take to start,
-// and the larger the backlog.
+// awaitNoLag waits for the group's backlog. The slower the machine, the longer the pods take to start, and the larger it is.
 func awaitNoLag(t *testing.T, c *kafka.Cluster, group string) {
 	t.Helper()
-	for lowest := int64(math.MaxInt64); lowest > 0; {
-		what := fmt.Sprintf("the lag of %s to fall below %d", group, lowest)
-		testkit.Within(t, 2*time.Minute, what, func() bool {
-			time.Sleep(time.Second)
-			lag, err := c.ShareLag(t.Context(), group, "work", 4)
-			if err != nil || lag >= lowest {
-				return false
-			}
-			lowest = lag
-			return true
-		})
-	}
+	testkit.Within(t, 5*time.Minute, "no lag of "+group, func() bool {
+		time.Sleep(time.Second)
+		lag, err := c.ShareLag(t.Context(), group, "work", 4)
+		return err == nil && lag == 0
+	})
 }
 
 // keep links all logs of the consumers into a folder: kubelet deletes those of a pod with the pod.
