@@ -168,7 +168,7 @@ k8s-api: ## check: test the charts on a Kubernetes API server; the first run bui
 	go test -tags k8s -count 1 -timeout 90m -v ./e2e/k8s
 
 # Each test sets up a network of its own.
-k8s-pods.needs = root namespaces micromamba containerd runc /usr/lib/cni/bridge
+k8s-pods.needs = root namespaces micromamba containerd runc /usr/lib/cni/bridge jq prometheus
 k8s-pods: ## check: test real pods with kubelet, containerd and runc; needs root (an hour)
 	e2e/k8s/cluster/build.sh
 	go mod download
@@ -188,7 +188,7 @@ k8s-pods: ## check: test real pods with kubelet, containerd and runc; needs root
 	unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestStrimziInPods ./e2e/k8s/node
 
 k8s-plugin: export CLUSTER_PREBUILT = 1
-k8s-plugin.needs = root namespaces micromamba containerd runc /usr/lib/cni/bridge
+k8s-plugin.needs = root namespaces micromamba containerd runc /usr/lib/cni/bridge jq prometheus
 k8s-plugin: ## check: handle an incident in real pods with "kubectl ackproxy" and the ACLs of the roles; needs root (20 minutes)
 	e2e/k8s/cluster/build.sh
 	go mod download
