@@ -83,8 +83,7 @@ func checkLedgers(told *story.Story, at place, s *seen) string {
 func checkLast(told *story.Story, last *story.Delivery, at place, s *seen) string {
 	got := slices.DeleteFunc(slices.Clone(s.got[at]), func(d delivery) bool { return s.wasReset(at) && !s.absent[at] && d.at.Before(s.resetAt) })
 	kind := map[story.State]string{story.Accepted: "accept", story.Rejected: "reject"}[last.State]
-	// A former leader counts on after an expired lock, even if it cannot store that. The new leader's count is then lower.
-	mayBeLater := func(d delivery) bool { return d.count > last.Count && last.At.Sub(d.at) <= story.MaxSkew }
+	mayBeLater := func(d delivery) bool { return d.count > last.Count && !isFromFormerLeader(d, told, last) }
 	switch {
 	case last.Count > 0 && !s.absent[at] && slices.ContainsFunc(got, mayBeLater):
 		return fmt.Sprintf("%s as delivery %d, and a member got a later one", told.State, last.Count)
@@ -94,6 +93,24 @@ func checkLast(told *story.Story, last *story.Delivery, at place, s *seen) strin
 		return fmt.Sprintf("%s, and %s did not %s it", told.State, last.To.Client(), kind)
 	}
 	return ""
+}
+
+// isFromFormerLeader reports whether a former leader made a delivery before last, and nothing settled it. A leader counts
+// on after an expired lock, even if it cannot store that, so the count of the new leader can be lower.
+func isFromFormerLeader(got delivery, told *story.Story, last *story.Delivery) bool {
+	if last.At.Sub(got.at) <= story.MaxSkew {
+		return false
+	}
+
+	return slices.ContainsFunc(told.Deliveries, func(d *story.Delivery) bool {
+		isSame := d.To.Client() == got.client && d.Count == got.count
+		lostLeader := slices.ContainsFunc(d.Steps, func(step story.Step) bool {
+			return step.Event.Lease.Reason == "leader_changed" || step.Event.Lease.Reason == "broker_closed"
+		})
+		broker, lastBroker := d.To.Target.BrokerID, last.To.Target.BrokerID
+		hasOtherBroker := broker != nil && lastBroker != nil && *broker != *lastBroker
+		return isSame && !d.State.Settled() && (lostLeader || hasOtherBroker)
+	})
 }
 
 // checkLetter compares the story with the dead-letter topic.
@@ -107,16 +124,20 @@ func checkLetter(told *story.Story, at place, s *seen) string {
 	return ""
 }
 
-// mayHaveUsedUpDeliveries reports whether the fetches without a response since a delivery can reach the delivery limit.
-// A proxy that did not know the limit must allow for any.
+// mayHaveUsedUpDeliveries reports whether the fetches without a response since a delivery can reach the delivery limit
+// at one broker. A proxy that did not know the limit must allow for the lowest that fits the delivery counts.
 func (s *seen) mayHaveUsedUpDeliveries(last *story.Delivery) bool {
+	const minDeliveryLimit = 2
 	since := last.To.At().Add(-story.MaxSkew)
+	lowestLimit := max(minDeliveryLimit, s.highestCount)
 	limit := s.limit
+	byBroker := map[int32]int{}
 	fetches := 0
 	for _, c := range s.unanswered {
 		if c.To.After(since) {
-			fetches += int(c.Fetches.Count)
-			limit = min(limit, c.Fetches.DeliveryLimit)
+			byBroker[c.Fetches.BrokerID] += int(c.Fetches.Count)
+			fetches = max(fetches, byBroker[c.Fetches.BrokerID])
+			limit = min(limit, cmp.Or(c.Fetches.DeliveryLimit, lowestLimit))
 		}
 	}
 	return fetches > 0 && last.Count+fetches >= limit

@@ -156,6 +156,7 @@ func (r *run) judge(s *seen) (*Result, error) {
 		return nil, err
 	}
 	s.unanswered = l.unansweredFetches()
+	s.highestCount = l.about.HighestCounts[r.Name]
 	result := &Result{sample: map[place]story.State{}}
 	states, unknown := map[string]int{}, map[string]int{}
 	for p := range int32(partitions) {

@@ -135,37 +135,66 @@ func TestUnansweredFetchesAsAReason(t *testing.T) {
 	last.To.Time.Event = &delivered
 	told := &story.Story{Result: story.Result{State: story.Unknown, Cause: story.UnansweredFetch}, Last: last}
 
+	type fetches = []event.UnansweredFetches
 	for name, c := range map[string]struct {
-		after   time.Duration
-		fetches event.UnansweredFetches
-		want    bool
+		after        time.Duration
+		fetches      fetches
+		highestCount int
+		want         bool
 	}{
-		"enough to reach the limit": {time.Minute, event.UnansweredFetches{Count: 2, DeliveryLimit: 5}, true},
-		"too few":                   {time.Minute, event.UnansweredFetches{Count: 1, DeliveryLimit: 5}, false},
-		"with an unknown limit":     {time.Minute, event.UnansweredFetches{Count: 1}, true},
-		"before the delivery":       {-time.Minute, event.UnansweredFetches{Count: 9}, false},
+		"enough to reach the limit":         {time.Minute, fetches{{Count: 2, DeliveryLimit: 5}}, 3, true},
+		"too few":                           {time.Minute, fetches{{Count: 1, DeliveryLimit: 5}}, 3, false},
+		"enough in two events":              {time.Minute, fetches{{Count: 1, DeliveryLimit: 5}, {Count: 1, DeliveryLimit: 5}}, 3, true},
+		"too few at each broker":            {time.Minute, fetches{{Count: 1, DeliveryLimit: 5}, {Count: 1, DeliveryLimit: 5, BrokerID: 2}}, 3, false},
+		"with an unknown limit":             {time.Minute, fetches{{Count: 1}}, 3, true},
+		"too few for a count that was seen": {time.Minute, fetches{{Count: 1}}, 5, false},
+		"before the delivery":               {-time.Minute, fetches{{Count: 9}}, 3, false},
 	} {
-		facts := &seen{limit: 5, unanswered: []*event.Control{{To: delivered.Add(c.after), Fetches: &c.fetches}}}
+		facts := &seen{limit: 5, highestCount: c.highestCount}
+		for _, f := range c.fetches {
+			facts.unanswered = append(facts.unanswered, &event.Control{To: delivered.Add(c.after), Fetches: &f})
+		}
 		if reason := why(told, place{}, facts); (reason != "") != c.want {
 			t.Errorf("%s: got the reason %q, want one: %v", name, reason, c.want)
 		}
 	}
 }
 
-func TestHigherCountIsWrongUnlessItCameEarlier(t *testing.T) {
+func TestHigherCountIsWrongUnlessFromAFormerLeader(t *testing.T) {
 	at := place{1, 7}
 	delivered := time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)
-	last := &story.Delivery{Count: 1, At: delivered, State: story.Accepted, To: &story.Event{}}
-	last.To.Actor.MemberID = "m"
-	told := &story.Story{Result: story.Result{State: story.Accepted}, Last: last}
+	to := func(member string, broker int32) *story.Event {
+		e := &story.Event{}
+		e.Actor.MemberID = member
+		e.Target.BrokerID = &broker
+		return e
+	}
+	last := &story.Delivery{Count: 1, At: delivered, State: story.Accepted, To: to("m", 1)}
 
-	for after, wantWrong := range map[time.Duration]bool{-time.Minute: false, -time.Second: true, time.Minute: true} {
+	for name, c := range map[string]struct {
+		after     time.Duration
+		broker    int32
+		state     story.State
+		reason    string
+		wantWrong bool
+	}{
+		"earlier, from another broker":  {-time.Minute, 2, story.Lapsed, "lock_expired", false},
+		"before the broker restarted":   {-time.Minute, 1, story.Lapsed, "broker_closed", false},
+		"earlier, from the same broker": {-time.Minute, 1, story.Lapsed, "lock_expired", true},
+		"earlier, and accepted":         {-time.Minute, 2, story.Accepted, "", true},
+		"closer than the clocks agree":  {-time.Second, 2, story.Lapsed, "lock_expired", true},
+		"later":                         {time.Minute, 2, story.Lapsed, "lock_expired", true},
+	} {
+		end := &story.Event{}
+		end.Lease.Reason = c.reason
+		higher := &story.Delivery{Count: 2, State: c.state, To: to("other", c.broker), Steps: []story.Step{{Event: end}}}
+		told := &story.Story{Result: story.Result{State: story.Accepted}, Deliveries: []*story.Delivery{higher, last}, Last: last}
 		got := []delivery{
 			{client: "m", count: 1, at: delivered, kind: "accept"},
-			{client: "other", count: 2, at: delivered.Add(after), kind: "accept"},
+			{client: "other", count: 2, at: delivered.Add(c.after), kind: "accept"},
 		}
-		if wrong := checkLedgers(told, at, &seen{got: map[place][]delivery{at: got}}); (wrong != "") != wantWrong {
-			t.Errorf("delivery 2 came %v after delivery 1: got %q, want a complaint: %v", after, wrong, wantWrong)
+		if wrong := checkLedgers(told, at, &seen{got: map[place][]delivery{at: got}}); (wrong != "") != c.wantWrong {
+			t.Errorf("delivery 2 came %s: got %q, want a complaint: %v", name, wrong, c.wantWrong)
 		}
 	}
 }

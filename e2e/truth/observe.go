@@ -38,7 +38,8 @@ type seen struct {
 	limit   int            // the group's first delivery limit
 	resetAt time.Time      // when partition 0 was reset; zero: never
 
-	unanswered []*event.Control // the fetches without a response, by the log
+	unanswered   []*event.Control // the fetches without a response, by the log
+	highestCount int              // the highest delivery count, by the log
 }
 
 // killWindow covers the fetches that a killed proxy leaves at the broker. The broker does not notice that their
