@@ -195,19 +195,16 @@ func (r *rulesRig) releaseUntilLastDelivery(group string, partition int32, recor
 	}
 }
 
-// All work fails at once for a while after the pause, and is retried. Without the retries, the manual promises nothing:
-// final Rejects count as finished work.
+// All work fails at once for a while after the pause. Those Rejects raise the batch size, so the manual advises max_records.
 func resumeBeforeRecovery(t *testing.T, c *kafka.Cluster) {
 	s := newSlowStartTrial(t, c)
-	s.edit("rules", "add", `{name: retry, match: {type: reject}, do: {change: release}}`)
+	s.edit("rules", "add", `{name: small, match: {group: "*", type: fetch}, do: {max_records: 3}}`)
 	noError(t, os.WriteFile(s.outage, nil, 0o600))
 	s.produceTo(backlogPerPartition, 0, 1, 2)
 	s.editEach("resume")
 	for _, members := range s.groups {
-		what := "a Reject of each delivery by " + members[0].Group
-		testkit.Within(t, 4*time.Minute, what, func() bool {
-			return len(acks(time.Time{}, members...)) >= backlogRecords*defaultDeliveryLimit
-		})
+		what := "a Reject of each record by " + members[0].Group
+		testkit.Within(t, 3*time.Minute, what, func() bool { return len(acks(time.Time{}, members...)) >= backlogRecords })
 	}
 	noError(t, os.Remove(s.outage))
 	s.produceTo(backlogPerPartition, 0, 1, 2)

@@ -72,21 +72,23 @@ func TestFailuresDoNotRaiseTheBatchSize(t *testing.T) {
 	}
 }
 
-func TestRejectsAfterRetriesDoNotRaiseTheBatchSize(t *testing.T) {
+func TestRejectsAfterARetryRaiseTheBatchSize(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := pausedWorker(groupPause)
-		for range 200 {
-			for count := int16(1); count <= 5; count++ {
-				d := w.fetchWithCount(0, 500, count)
-				time.Sleep(time.Millisecond)
-				if count < 5 {
-					w.acknowledge(d, policy.Release)
-				} else {
-					w.acknowledge(d, policy.Reject)
-				}
-			}
+		fetches := 0
+		for rejected := 0; rejected < 20_000; fetches += 2 {
+			first := w.fetch(0, 500)
+			time.Sleep(100 * time.Millisecond)
+			w.acknowledge(first, policy.Release)
+
+			retry := w.fetchWithCount(0, int32(size(first)), 2)
+			time.Sleep(100 * time.Millisecond)
+			w.acknowledge(retry, policy.Reject)
+			rejected += int(size(retry))
 		}
-		w.wantBatchesWithinLock(t, 3)
+		if fetches > 120 {
+			t.Errorf("20,000 records that fail twice took %d fetches, want at most 120", fetches)
+		}
 	})
 }
 
