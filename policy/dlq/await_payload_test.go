@@ -100,6 +100,51 @@ func TestSourceThatStaysDownBlocksTheSpoolOnlyForAWhile(t *testing.T) {
 	r.expectPayloadKinds("unavailable", "full")
 }
 
+func TestAwaitedPayloadDelaysNoOtherRequest(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.maxRestoreTime = time.Hour
+	r.fill(2, kgo.NoCompression())
+	r.kept[1] = policy.Record{Offset: 1, Value: []byte("kept")}
+	endOutage := r.hangUpOnFetches()
+	r.start(map[string]any{"source": r.address(), "infer": true})
+	r.loseBrokerDuringLastDelivery()
+	r.awaitNotice(noticeOfAwaitedPayload)
+
+	if v := r.decide(r.request(1, reject(1, 1))); !hasProduced(v, 1) {
+		t.Fatalf("got %q for the later Reject, want its dead letter in the topic", results(v))
+	}
+	endOutage()
+	r.expectPayloadKinds("full", "refetched")
+}
+
+func TestRequestKeepsItsOrderBehindAnAwaitedPayload(t *testing.T) {
+	t.Parallel()
+	for name, maxLetters := range map[string]int{"in one chunk": 3, "in several chunks": 1} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r := newRig(t)
+			r.maxRestoreTime = time.Hour
+			r.fill(3, kgo.NoCompression())
+			r.keep(3)
+			delete(r.kept, 0)
+			endOutage := r.hangUpOnFetches()
+			r.start(map[string]any{"source": r.address(), "max_letters": maxLetters})
+
+			if v := r.decide(r.request(policy.DefaultDeliveryLimit, reject(0, 2))); !hasSpooled(v, 3) {
+				t.Fatalf("got %q, want 3 spooled dead letters", results(v))
+			}
+			if err := r.policy.Close(); err != nil {
+				t.Fatal(err)
+			}
+
+			endOutage()
+			r.start(nil)
+			r.expectPayloadKinds("refetched", "full", "full")
+		})
+	}
+}
+
 func TestSourceThatStaysDownBlocksNoShutdown(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)

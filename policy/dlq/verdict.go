@@ -45,9 +45,10 @@ func (p *Policy) writeToSpool(ctx context.Context, items []*deadLetterItem) {
 	letters := make([]outbox.Letter, len(items))
 	for i, it := range items {
 		letters[i] = outbox.Letter{
-			Record: it.record,
-			Hold:   &it.reservation,
-			Failed: it.err,
+			Record:        it.record,
+			Hold:          &it.reservation,
+			Failed:        it.err,
+			AwaitsPayload: it.awaitsPayload,
 			Done: func(err error) {
 				if err != nil {
 					it.err = err

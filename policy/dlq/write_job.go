@@ -53,6 +53,7 @@ type deadLetterItem struct {
 	record             letter.Record // what to produce or to spool; its Topic is empty if there is no destination
 	payloadSource      letter.Payload
 	mayGetPayloadLater bool        // the fetch of its payload has failed, but a later fetch may succeed
+	awaitsPayload      bool        // it waits in the spool for its payload, or for the payload of an earlier item
 	holdsReservation   bool        // freeRecord must end this item's use of reservation
 	reservation        memory.Hold // memory for the record
 	state              itemState
@@ -67,6 +68,9 @@ type recordSource struct {
 	reader         *source.Reader                       // for records that are no longer kept
 	recordsExisted bool                                 // each offset had a record
 }
+
+// deadLetterTopic names a topic in a cluster.
+type deadLetterTopic struct{ cluster, topic string }
 
 // writeJob writes the dead letters of one request, or of one archived record. Its creator owns its items. The exception
 // is an item that is being produced, until its result arrives. After the creator has stopped waiting (abandoned), late
@@ -83,6 +87,8 @@ type writeJob struct {
 	partitions []partitionItems
 	// items that go to the spool after earlier dead letters; they can be written at any time
 	toSpool []*deadLetterItem
+	// topics for which an item waits for its payload; the later items follow it, which keeps the request's order
+	awaitingPayload []deadLetterTopic
 
 	extension *deadlineExtension // nil if the time for producing is fixed
 
@@ -211,9 +217,10 @@ func (w *writeJob) buildRecordAndReserveMemory(ctx context.Context, it *deadLett
 	}
 
 	w.skipBackoffIfUrgent(ctx, it)
+	w.markIfAwaitsPayload(it)
 	switch {
 	case usedReserve:
-	case w.shouldAwaitPayloadInSpool(it):
+	case it.awaitsPayload:
 		it.err = errAwaitsPayload
 	// it may wait, so its memory is counted first
 	case w.hasEarlierItemToSpool(it) || !w.policy.outbox.AwaitBacklog(ctx, &it.record):
@@ -228,6 +235,18 @@ func (w *writeJob) buildRecordAndReserveMemory(ctx context.Context, it *deadLett
 		it.freeRecord()
 	case it.err != nil && w.policy.shouldSpool(it, w.group):
 		w.toSpool = append(w.toSpool, it)
+	}
+}
+
+// markIfAwaitsPayload sets awaitsPayload for an item that waits for its payload, and for the later items of its topic.
+func (w *writeJob) markIfAwaitsPayload(it *deadLetterItem) {
+	target := deadLetterTopic{cluster: it.cluster, topic: it.topic}
+	switch {
+	case slices.Contains(w.awaitingPayload, target):
+		it.awaitsPayload = w.policy.shouldSpool(it, w.group)
+	case w.shouldAwaitPayloadInSpool(it):
+		it.awaitsPayload = true
+		w.awaitingPayload = append(w.awaitingPayload, target)
 	}
 }
 
