@@ -263,7 +263,8 @@ func (r *responseHandler) handleSASLResponse(x exchange, body []byte) {
 	err := m.ReadFrom(body)
 	if err == nil && m.SessionLifetimeMillis > 0 {
 		const longest = math.MaxInt64 / int64(time.Millisecond)
-		r.saslExpiresAt = time.Now().Add(time.Duration(min(m.SessionLifetimeMillis, longest)) * time.Millisecond)
+		lifetime := time.Duration(min(m.SessionLifetimeMillis, longest)) * time.Millisecond
+		r.conn.saslExpiresAt.Store(new(time.Now().Add(lifetime)))
 	}
 
 	// the broker has sent an error, and the client has to confirm it with another token
