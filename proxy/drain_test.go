@@ -357,6 +357,20 @@ func TestDrainAnswersPendingRequests(t *testing.T) {
 	})
 }
 
+func TestDrainNamesTheMemberWhoseFetchItAwaits(t *testing.T) {
+	t.Parallel()
+	d := connect(t, Config{DrainTimeout: time.Hour}, sources["loop"])
+	d.send(fetchFor(1, 0, -1))
+	stopped := stopping(t.Context(), d.srv)
+
+	const want = `"records_held":0,"group":"g","waits_for_member":"m","client_id":"test","fetch_max_wait_ms":500`
+	testkit.Eventually(t, "the log has "+want, func() bool { return strings.Contains(d.log.String(), want) })
+	d.answer(reply(&kmsg.ShareFetchResponse{Version: 1}, 1))
+	if err := <-stopped; err != nil {
+		t.Errorf("got %v after the response, want a graceful shutdown", err)
+	}
+}
+
 // A program may cut a drain short by calling Shutdown again, with a context that ends sooner.
 func TestShutdownMayBeCalledDuringADrain(t *testing.T) {
 	t.Parallel()

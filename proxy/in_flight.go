@@ -181,6 +181,19 @@ func (q *inFlightQueue) hasAcquiringFetch() bool {
 	return false
 }
 
+// longestShareFetch returns the member whose unanswered ShareFetch may wait longest at the broker, or nil.
+func (q *inFlightQueue) longestShareFetch() (member *leases.Member, maxWaitMs int32) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for i := q.done; i != q.next; i++ {
+		if x := &q.ring[i&uint(len(q.ring)-1)]; x.member != nil && x.maxWaitMs > maxWaitMs {
+			member = x.member
+			maxWaitMs = x.maxWaitMs
+		}
+	}
+	return member, maxWaitMs
+}
+
 // countAcquiringFetches adds the fetches that may still bring records to the count of their group.
 func (q *inFlightQueue) countAcquiringFetches(byGroup map[string]int) {
 	q.mu.Lock()
