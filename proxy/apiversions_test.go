@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/prometheus/client_golang/prometheus/testutil"
@@ -279,5 +280,16 @@ func TestVersionsNotOffered(t *testing.T) {
 
 	if err := s.checkAPIVersion(3, 99, s.getOrCreateBrokerState("b")); !errors.Is(err, errVersion) {
 		t.Error(fmt.Sprint("an error without its reason: ", err))
+	}
+}
+
+func TestWarningTellsAControllerFromAnOldBroker(t *testing.T) {
+	t.Parallel()
+	for key, want := range map[kmsg.Key]string{kmsg.BrokerHeartbeat: "KRaft controller", kmsg.Produce: "needs Kafka 4.1"} {
+		d := connect(t, Config{}, sources["loop"])
+		versions := &kmsg.ApiVersionsResponse{Version: 3, ApiKeys: []kmsg.ApiVersionsResponseApiKey{{ApiKey: key.Int16()}}}
+		d.send(request(kmsg.NewPtrApiVersionsRequest(), 3, 1))
+		d.write(d.broker, reply(versions, 1))
+		testkit.Eventually(t, "a warning with "+want, func() bool { return strings.Contains(d.log.String(), want) })
 	}
 }

@@ -15,3 +15,12 @@ func HasNoVersions(k kmsg.ApiVersionsResponseApiKey) bool { return k.MinVersion 
 func Usable(keys []kmsg.ApiVersionsResponseApiKey) []kmsg.ApiVersionsResponseApiKey {
 	return slices.DeleteFunc(slices.Clone(keys), HasNoVersions)
 }
+
+// IsController reports whether the APIs are of a controller's listener, which takes the heartbeats of brokers, and no
+// records.
+func IsController(keys []kmsg.ApiVersionsResponseApiKey) bool {
+	has := func(key kmsg.Key) bool {
+		return slices.ContainsFunc(keys, func(k kmsg.ApiVersionsResponseApiKey) bool { return k.ApiKey == key.Int16() })
+	}
+	return has(kmsg.BrokerHeartbeat) && !has(kmsg.Produce)
+}

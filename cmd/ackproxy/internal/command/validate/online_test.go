@@ -60,6 +60,26 @@ func TestOnlinePassesDeadBrokersBehindABalancer(t *testing.T) {
 }
 
 // Another proxy before the brokers may turn an API off by offering it in "versions 1 to 0".
+func TestOnlineTellsAControllerFromAnOldBroker(t *testing.T) {
+	const controller, oldBroker = "KRaft controller", "came with Kafka 4.1"
+	for key, isController := range map[kmsg.Key]bool{kmsg.BrokerHeartbeat: true, kmsg.Produce: false} {
+		broker := testkit.Broker(t)
+		broker.ControlKey(kmsg.ApiVersions.Int16(), func(request kmsg.Request) (kmsg.Response, error, bool) {
+			broker.KeepControl()
+			response := request.ResponseKind().(*kmsg.ApiVersionsResponse)
+			response.ApiKeys = []kmsg.ApiVersionsResponseApiKey{{ApiKey: key.Int16()}}
+			return response, nil, true
+		})
+
+		r := clitest.InProcess(t, "validate", "--online", "-c",
+			clitest.ConfigFile(t, fmt.Sprintf("upstream: {bootstrap: [%s]}", broker.ListenAddrs()[0])))
+		if r.Status != 1 || strings.Contains(r.Out, controller) != isController ||
+			strings.Contains(r.Out, oldBroker) == isController {
+			t.Errorf("with the API %s: got %+v, want status 1, and a controller: %v", key.Name(), r, isController)
+		}
+	}
+}
+
 func TestOnlineFindsAnEmptyRangeOfVersions(t *testing.T) {
 	broker := testkit.Broker(t)
 	broker.ControlKey(kmsg.ApiVersions.Int16(), func(q kmsg.Request) (kmsg.Response, error, bool) {
