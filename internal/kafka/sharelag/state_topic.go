@@ -18,6 +18,8 @@ const (
 	stateReplicasSetting   = "share.coordinator.state.topic.replication.factor"
 	offsetsTopic           = "__consumer_offsets"
 	offsetsReplicasSetting = "offsets.topic.replication.factor"
+	stateMinISRSetting     = "share.coordinator.state.topic.min.isr"
+	offsetsMinISRSetting   = "min.insync.replicas"
 	defaultStateReplicas   = 3
 )
 
@@ -29,7 +31,7 @@ type StateTopic struct {
 
 	Exists    bool  // it is known to exist
 	IsMissing bool  // it is known not to exist
-	Brokers   int   // that are up; 0: unknown
+	Brokers   int   // that are up, or that are down and can still get a replica; 0: unknown
 	Replicas  int   // with which the brokers would create it; 0: unknown
 	Err       error // why its existence or Replicas could not be read
 }
@@ -37,11 +39,11 @@ type StateTopic struct {
 // DescribeStateTopic queries the brokers for __share_group_state. If only __consumer_offsets, which has the members of
 // the groups, may lack brokers, it describes that. It does not make the brokers create a topic.
 func DescribeStateTopic(ctx context.Context, client *kgo.Client) StateTopic {
-	state := describeTopic(ctx, client, stateTopic, stateReplicasSetting)
+	state := describeTopic(ctx, client, stateTopic, stateReplicasSetting, stateMinISRSetting)
 	if state.Exists || state.Replicas == 0 || state.MayLackBrokers() {
 		return state
 	}
-	offsets := describeTopic(ctx, client, offsetsTopic, offsetsReplicasSetting)
+	offsets := describeTopic(ctx, client, offsetsTopic, offsetsReplicasSetting, offsetsMinISRSetting)
 	isUnread := offsets.Err != nil && offsets.Replicas == 0
 	if isUnread || (offsets.Replicas > 0 && offsets.MayLackBrokers()) {
 		return offsets
@@ -49,7 +51,7 @@ func DescribeStateTopic(ctx context.Context, client *kgo.Client) StateTopic {
 	return state
 }
 
-func describeTopic(ctx context.Context, client *kgo.Client, name, replicasSetting string) StateTopic {
+func describeTopic(ctx context.Context, client *kgo.Client, name, replicasSetting, minISRSetting string) StateTopic {
 	t := StateTopic{Name: name, ReplicasSetting: replicasSetting}
 	request := kmsg.NewPtrMetadataRequest()
 	request.Topics = []kmsg.MetadataRequestTopic{{Topic: &name}}
@@ -71,10 +73,29 @@ func describeTopic(ctx context.Context, client *kgo.Client, name, replicasSettin
 	}
 
 	broker := strconv.Itoa(int(response.Brokers[0].NodeID))
-	config, err := kafkaclient.Configs(ctx, client, kmsg.ConfigResourceTypeBroker, broker, replicasSetting)
+	config, err := kafkaclient.Configs(ctx, client, kmsg.ConfigResourceTypeBroker, broker, replicasSetting,
+		minISRSetting)
 	t.Replicas = int(Config(config).Number(replicasSetting))
 	t.Err = cmp.Or(t.Err, err)
+
+	// With too few brokers up, Kafka creates the topic, but takes no writes. A removed broker can stay registered.
+	minISR := int(Config(config).Number(minISRSetting))
+	if t.MayLackBrokers() && minISR > 0 && t.Brokers >= minISR {
+		t.Brokers = max(t.Brokers, countRegisteredBrokers(ctx, client))
+	}
 	return t
+}
+
+// countRegisteredBrokers includes the brokers that are down, because Kafka gives them replicas too. It returns 0 after
+// an error.
+func countRegisteredBrokers(ctx context.Context, client *kgo.Client) int {
+	request := kmsg.NewPtrDescribeClusterRequest()
+	request.IncludeFencedBrokers = true
+	response, err := request.RequestWith(ctx, client)
+	if err != nil {
+		return 0
+	}
+	return len(response.Brokers)
 }
 
 // CannotBeCreated reports whether the topic is known to be missing, and to need more brokers than there are.

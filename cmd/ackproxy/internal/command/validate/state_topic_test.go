@@ -19,6 +19,7 @@ const stateTopic = "__share_group_state"
 type shareCluster struct {
 	brokers, replicas         int
 	offsetsReplicas           int
+	fencedBrokers             int // they are registered, and down
 	hasStateTopic             bool
 	hasOffsetsTopic           bool
 	hidesTopic, hidesSettings bool
@@ -57,11 +58,27 @@ func (c shareCluster) start(t *testing.T) (address string) {
 		} else {
 			resource.Configs = []kmsg.DescribeConfigsResponseResourceConfig{
 				{Name: "share.coordinator.state.topic.replication.factor", Value: new(fmt.Sprint(c.replicas))},
+				{Name: "share.coordinator.state.topic.min.isr", Value: new("2")},
+				{Name: "min.insync.replicas", Value: new("1")},
 				{Name: "offsets.topic.replication.factor", Value: new(fmt.Sprint(max(1, c.offsetsReplicas)))},
 			}
 		}
 		response := request.ResponseKind().(*kmsg.DescribeConfigsResponse)
 		response.Resources = append(response.Resources, resource)
+		return response, nil, true
+	})
+
+	cluster.ControlKey(int16(kmsg.DescribeCluster), func(request kmsg.Request) (kmsg.Response, error, bool) {
+		cluster.KeepControl()
+		if !request.(*kmsg.DescribeClusterRequest).IncludeFencedBrokers {
+			return nil, nil, false
+		}
+
+		response := request.ResponseKind().(*kmsg.DescribeClusterResponse)
+		for id := range c.brokers + c.fencedBrokers {
+			broker := kmsg.DescribeClusterResponseBroker{NodeID: int32(id), IsFenced: id >= c.brokers}
+			response.Brokers = append(response.Brokers, broker)
+		}
 		return response, nil, true
 	})
 	return cluster.ListenAddrs()[0]
@@ -78,6 +95,9 @@ func TestOnlineChecksTheStateTopic(t *testing.T) {
 		{shareCluster{brokers: 3, replicas: 4}, 1, "it needs 4 brokers"},
 		{shareCluster{brokers: 1, replicas: 3, hidesTopic: true}, 0, "not checked: this user may not describe"},
 		{shareCluster{brokers: 2, hidesSettings: true}, 0, "not checked: this user may not read the brokers' settings"},
+		{shareCluster{brokers: 1, fencedBrokers: 2, replicas: 3}, 1, "it needs 3 brokers"},
+		{shareCluster{brokers: 2, fencedBrokers: 1, replicas: 3, offsetsReplicas: 3}, 0, ""},
+		{shareCluster{brokers: 2, replicas: 3}, 1, "it needs 3 brokers"},
 		{shareCluster{brokers: 1, replicas: 1}, 0, ""},
 		{shareCluster{brokers: 1, replicas: 1, hidesTopic: true}, 0, ""},
 		{shareCluster{brokers: 1, replicas: 3, hasStateTopic: true}, 0, ""},
