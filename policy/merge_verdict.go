@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/internal/wiring/chainhook"
 )
 
 const (
@@ -107,6 +108,8 @@ func (e *Edit) validateForRequest(r *Request) error {
 		return fmt.Errorf("action %d is not known", e.Action)
 	case e.Action == Withhold:
 		return nil
+	case e.Type == Gap && e.ErrorCode != 0:
+		return chainhook.ErrGapWithErrorCode
 	case e.Type < Gap || e.Type > Renew:
 		return fmt.Errorf("acknowledgement type %d is not known", e.Type)
 	case e.Type > maxAllowedAckType(r):

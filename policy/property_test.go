@@ -67,6 +67,9 @@ func (m *model) add(e entry) {
 // valid reports whether a verdict is valid for the request.
 func (m *model) valid(v Verdict) bool {
 	for _, e := range v.Edits {
+		if e.Action == Change && e.Type == Gap && e.ErrorCode != 0 {
+			return false
+		}
 		if e.First > e.Last || e.Action == Change && (e.Type < 0 || e.Type > 4 || e.Type == 4 && !m.renew) {
 			return false
 		}

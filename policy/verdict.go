@@ -105,7 +105,7 @@ type Edit struct {
 	Partition   int32
 	First, Last int64
 	Action      Action
-	Type        int8   // for Change
+	Type        int8   // for Change; with the zero value, Gap, the broker archives the records without a dead letter
 	ErrorCode   int16  // for Withhold: the error that the client gets; 0 means INVALID_RECORD_STATE
 	Reason      string // for the audit log; empty: the Reason of the verdict
 	Cause       Cause

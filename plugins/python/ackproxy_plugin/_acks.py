@@ -34,6 +34,17 @@ class Ack(NamedTuple):
             reason=reason,
         )
 
+    def withhold(self, error_code: int = 0, reason: str = "") -> pb.Edit:
+        """Returns the edit that keeps it from the broker. The client gets the error; 0 means INVALID_RECORD_STATE."""
+        return pb.Edit(
+            topic_id=self.topic_id,
+            partition=self.partition,
+            first=self.offset,
+            last=self.offset,
+            withhold=pb.Withhold(error_code=error_code),
+            reason=reason,
+        )
+
 
 def acks(request: pb.Request) -> Iterator[Ack]:
     """Yields the records that a request acknowledges, as earlier policies have left them. Use it in decide.

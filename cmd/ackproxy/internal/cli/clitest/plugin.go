@@ -31,6 +31,10 @@ type testPlugin struct {
 	Reads   bool // print each record, and change nothing
 	Crashes bool // panic when the broker has applied a Reject, or a lock has expired
 	Wants   sdk.Interests
+
+	Withholds bool // withhold each acknowledgement
+	// Edit, with the offsets of each acknowledgement, is returned instead of a Release.
+	Edit *policy.Edit
 }
 
 // ServePlugin runs the test binary as a plugin.
@@ -85,6 +89,19 @@ func (p testPlugin) Decide(_ context.Context, r *policy.Request) (v policy.Verdi
 			seen += fmt.Sprint(", delivery ", a.DeliveryCount)
 		}
 		return v, errors.New(seen)
+	}
+
+	if p.Withholds || p.Edit != nil {
+		for ack := range r.Acks() {
+			edit := ack.Withhold(0, "")
+			if p.Edit != nil {
+				edit.Action = p.Edit.Action
+				edit.Type = p.Edit.Type
+				edit.ErrorCode = p.Edit.ErrorCode
+			}
+			v.Edits = append(v.Edits, edit)
+		}
+		return v, nil
 	}
 
 	if p.Reads {

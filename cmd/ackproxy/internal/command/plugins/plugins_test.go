@@ -117,6 +117,26 @@ func TestPluginsCheck(t *testing.T) {
 	}
 }
 
+func TestPluginsCheckOfChangesToGap(t *testing.T) {
+	path, sum := clitest.PluginFile(t)
+	for settings, c := range map[string]struct {
+		status  int
+		want    string
+		hasNote bool
+	}{
+		`{"edit": {"errorCode": 56}}`:            {1, "set Action to Withhold", false},
+		`{"edit": {}}`:                           {0, "reject 0-2 becomes gap", true},
+		`{"edit": {"type": 2, "errorCode": 56}}`: {0, "reject 0-2 becomes release", false},
+		`{"withholds": true}`:                    {0, "reject 0-2 is withheld, with INVALID_RECORD_STATE", false},
+	} {
+		r := clitest.InProcess(t, "plugins", "check", "--path", path, "--sha256", sum, "--arg", clitest.PluginArg,
+			"--rounds", "1", "--settings", settings)
+		if r.Status != c.status || !strings.Contains(r.Out, c.want) || strings.Contains(r.Out, noteOnGap) != c.hasNote {
+			t.Errorf("%s: got status %d, want %+v\n%s%s", settings, r.Status, c, r.Out, r.Err)
+		}
+	}
+}
+
 // The sample requests can have the client and group that a policy looks for.
 func TestPluginsCheckAsks(t *testing.T) {
 	path, sum := clitest.PluginFile(t)

@@ -34,6 +34,7 @@ type trialReport struct {
 	// addresses of brokers 1 and 2; without the plugin they are proxy:19101 and proxy:19102
 	Endpoints string   `json:"endpoints,omitempty"`
 	Problems  []string `json:"problems"`
+	Notes     []string `json:"notes,omitempty"` // valid decisions that may be mistakes
 
 	ObservesDeliveries bool          `json:"observes_deliveries"`
 	ObservesLapses     bool          `json:"observes_lapses"`
@@ -64,6 +65,21 @@ func toMilliseconds(d time.Duration) float64 { return float64(d.Microseconds()) 
 
 func (r *trialReport) addProblem(format string, args ...any) {
 	r.Problems = append(r.Problems, fmt.Sprintf(format, args...))
+}
+
+const noteOnGap = "the plugin changes an acknowledgement to Gap, so the broker archives the record without a dead letter. " +
+	"Gap is also the default type of an edit: if this is not intended, set the type, or use Withhold"
+
+// noteChangeToGap adds its note once.
+func (r *trialReport) noteChangeToGap(d *policy.Decision) {
+	isChangedToGap := func(p policy.Piece) bool { return !p.Withheld && p.Forwarded == policy.Gap && p.Asked != policy.Gap }
+	hasChangeToGap := func(p policy.Decided) bool { return slices.ContainsFunc(p.Pieces, isChangedToGap) }
+	wouldChangeToGap := func(run policy.DryRun) bool { return run.Would == "change" && run.To == policy.Gap }
+
+	isFound := slices.ContainsFunc(d.Partitions, hasChangeToGap) || slices.ContainsFunc(d.DryRuns, wouldChangeToGap)
+	if isFound && !slices.Contains(r.Notes, noteOnGap) {
+		r.Notes = append(r.Notes, noteOnGap)
+	}
 }
 
 func (r *trialReport) setDeclaredCapabilities(p *host.Plugin) {
@@ -133,6 +149,9 @@ func (r *trialReport) print(w io.Writer, format cli.OutputFormat) error {
 		fmt.Fprintf(&b, "  endpoints: %s\n", term.Visible(r.Endpoints))
 	}
 
+	for _, note := range r.Notes {
+		fmt.Fprintf(&b, "  note: %s\n", note)
+	}
 	for _, p := range r.Problems {
 		for i, line := range strings.Split(p, "\n") {
 			fmt.Fprintf(&b, "  %s%s\n", []string{"FAILED: ", "        "}[min(i, 1)], term.Visible(line))

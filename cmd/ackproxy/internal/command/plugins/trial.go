@@ -213,6 +213,7 @@ func (t *trial) runSampleRounds(ctx context.Context, s ackSample) (goOn bool) {
 			took = append(took, o.Decision.Trail[0].Took)
 			one.Skipped = o.Decision.Trail[0].Took == 0
 			decided = describeDecision(o.Decision)
+			r.noteChangeToGap(o.Decision)
 			failure = o.Decision.Trail[0].Err
 			if failure != nil {
 				decided = "failed"
