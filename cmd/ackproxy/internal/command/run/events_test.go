@@ -64,6 +64,9 @@ func TestEvents(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer following.Body.Close()
+			if got := following.Header.Get("X-Accel-Buffering"); got != "no" {
+				t.Errorf("X-Accel-Buffering: got %q, want no", got)
+			}
 
 			c := p.Dial()
 			clitest.RoundTrip(t, c, clitest.Golden(t)["share_ack_req_v1_reject_range"].Bytes(t))

@@ -86,6 +86,7 @@ func (l *Live) serveEvents(w http.ResponseWriter, r *http.Request) {
 	}
 
 	w.Header().Set("Content-Type", "application/x-ndjson")
+	disableProxyBuffering(w)
 	c := http.NewResponseController(w)
 	_ = c.SetReadDeadline(time.Time{}) // the deadline of the server would cancel the context
 	_ = c.Flush()                      // readers take late headers for a frozen process

@@ -98,6 +98,9 @@ func TestStream(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer answer.Body.Close()
+	if got := answer.Header.Get("X-Accel-Buffering"); got != "no" {
+		t.Errorf("X-Accel-Buffering: got %q, want no", got)
+	}
 
 	events := bufio.NewScanner(answer.Body)
 	events.Buffer(nil, 1<<20)
