@@ -75,6 +75,29 @@ func (s *Stream) endOfOutageAtRunEnd(next *Stream) micros.Time {
 	return s.Last
 }
 
+// spanOfOpenOutage returns the span of an outage if neither its end nor the end of its run was logged. A later run of
+// the proxy shows that the run is over. The outage is then over too, unless the later run has started in it.
+func (v *View) spanOfOpenOutage(t *Topic, run *Stream, o outage) Span {
+	for v.neighbours[run].next != nil {
+		next := v.neighbours[run].next
+		i := slices.IndexFunc(next.outages, func(later outage) bool {
+			return next.isOutageSinceStart(later) && (later.broker == o.broker || later.broker == "")
+		})
+		if i < 0 || !next.isRestartOf(run) {
+			return Span{From: o.from, To: run.Last}
+		}
+		if endedAt := next.outages[i].to; endedAt > 0 {
+			return Span{From: o.from, To: endedAt}
+		}
+		run = next
+	}
+
+	if v.hasEnded(run) {
+		return Span{From: o.from, To: run.Last}
+	}
+	return Span{From: o.from, To: max(v.End, v.LogCompleteUntil(t)), Ongoing: true}
+}
+
 // possibleSpanOfOutage extends an outage to the neighbouring runs of its proxy, where no event shows its start or end.
 func (s *Stream) possibleSpanOfOutage(o outage, runs neighbouringRuns) Span {
 	possible := Span{From: o.from, To: o.to}
