@@ -205,7 +205,8 @@ type Topic struct {
 	Repeated int64 `json:"repeated"`
 	// Replayed counts the lost or skipped records that a redrive has written to the topic again. They are not in Lost.
 	Replayed int64 `json:"replayed,omitempty"`
-	// SkippedInPause counts the offsets that the group seems to have skipped after a pause, and that were not replayed.
+	// SkippedInPause counts the offsets that the group seems to have skipped after a pause or a restart, and
+	// that were not replayed.
 	SkippedInPause int64 `json:"skipped_in_pause,omitempty"`
 	// MaybeArchived counts the waiting records that are lost if the delivery limit is lower than assumed.
 	MaybeArchived int64 `json:"-"`

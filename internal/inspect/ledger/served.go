@@ -26,6 +26,18 @@ func (g groupTimes) evictBefore(from micros.Time) {
 	maps.DeleteFunc(g, func(_ string, at micros.Time) bool { return at < from })
 }
 
+// recordEarliest keeps the earliest time of a group.
+func (g *groupTimes) recordEarliest(group string, at micros.Time) {
+	first, known := (*g)[group]
+	if (known && first <= at) || (!known && len(*g) >= maxServedGroups) {
+		return
+	}
+	if *g == nil {
+		*g = groupTimes{}
+	}
+	(*g)[strings.Clone(group)] = at
+}
+
 // recordGroupActivity adds an event of a group to s.served or s.waited.
 func (s *Stream) recordGroupActivity(in *groupTimes, group string, at micros.Time) {
 	latest, known := (*in)[group]
@@ -45,11 +57,8 @@ func (s *Stream) recordGroupActivity(in *groupTimes, group string, at micros.Tim
 // recordWaitingGroup adds an event that shows a member of a group without records.
 func (s *Stream) recordWaitingGroup(group string, from, to micros.Time) {
 	s.recordGroupActivity(&s.waited, group, to)
-	if first, known := s.firstWaited[group]; s.waited.has(group) && (!known || from < first) {
-		if s.firstWaited == nil {
-			s.firstWaited = groupTimes{}
-		}
-		s.firstWaited[strings.Clone(group)] = from
+	if s.waited.has(group) {
+		s.firstWaited.recordEarliest(group, from)
 	}
 }
 

@@ -102,7 +102,7 @@ const (
 	CauseTopicDeleted Cause = "topic_deleted" // its topic was deleted before the record was settled
 	CauseNoPayload    Cause = "no_payload"    // its dead letter has only headers
 
-	// CauseSkippedInPause is only in lists: after a pause without a saved start offset, the group began behind the
+	// CauseSkippedInPause is only in lists: after a pause or a restart without a saved start offset, the group began behind the
 	// record.
 	CauseSkippedInPause Cause = "skipped_in_pause"
 )

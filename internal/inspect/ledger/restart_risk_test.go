@@ -1,0 +1,73 @@
+package ledger
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/ackproxy/ackproxy/internal/kafka/sharelag"
+	"github.com/ackproxy/ackproxy/internal/testkit/logtest"
+)
+
+// In each case, the group works on partition 1 from the second 10 on. The times are those of the records of partition 0.
+func TestRecordsThatARestartMayHaveCost(t *testing.T) {
+	const noRisk = "[] 0 [] []"
+	closeSession := func(l *logtest.Log) { l.Member("pod-a").Close(12, logtest.Accepted) }
+	replacePod := func(l *logtest.Log) {
+		old := l.Member("pod-old")
+		old.Partition = 2
+		old.Deliver(11, 0, 0, 1).Ack(12, "accept")
+		l.Control("pod-new", 20, `"kind":"start"`)
+	}
+	olderAndDuring := []float64{2, 13, 15, 24}
+
+	for name, c := range map[string]struct {
+		restart func(*logtest.Log)
+		reset   string
+		times   []float64
+		first   int64  // the first delivered offset; negative: none
+		want    string // skipped, their number, undelivered and unchecked
+	}{
+		"a consumer restarts":          {closeSession, "latest", olderAndDuring, 3, "[0] 2 [] []"},
+		"a pod is killed":              {replacePod, "latest", olderAndDuring, 3, "[0] 2 [] []"},
+		"nothing has come since":       {closeSession, "latest", olderAndDuring, -1, "[] 0 [0] []"},
+		"a restart without a skip":     {replacePod, "latest", olderAndDuring, 1, noRisk},
+		"the records are older":        {closeSession, "latest", []float64{1, 2, 3, 24}, 3, noRisk},
+		"the partition is idle":        {closeSession, "latest", []float64{2}, -1, noRisk},
+		"the group begins at earliest": {closeSession, "earliest", olderAndDuring, 3, noRisk},
+		"nothing restarts":             {func(*logtest.Log) {}, "latest", olderAndDuring, 3, noRisk},
+	} {
+		l := atWorkFrom10()
+		c.restart(l)
+		start := int64(-1)
+		if c.first >= 0 {
+			l.Member("pod-a").Deliver(25, c.first, 3, 1).Ack(26, "accept")
+			start = 4
+		}
+
+		v, _ := viewWithTimes(t, l, c.reset, start, c.times...)
+		if got := describeRisk(v); got != c.want {
+			t.Errorf("%s: the risk is %s, want %s", name, got, c.want)
+		}
+		if got := describeRisk(viewOf(t, l, Options{}, ExternalFacts{})); got != noRisk {
+			t.Errorf("%s: without the brokers, the risk is %s, want none", name, got)
+		}
+	}
+}
+
+func TestUnloggedMemberMayHaveTheRecordsOfARestart(t *testing.T) {
+	l := atWorkFrom10()
+	l.Member("pod-a").Close(12, logtest.Accepted)
+	l.Member("pod-a").Deliver(25, 3, 3, 1).Ack(26, "accept")
+
+	v, _ := viewWithTimes(t, l, "latest", 4, 2, 13, 15, 24)
+	g := v.Brokers.Groups["billing"]
+	g.Members = append(g.Members, sharelag.Member{ID: "direct", Assigned: map[string][]int32{"orders": {0}}})
+	if got, want := describeRisk(v), "[] 0 [] [0]"; got != want {
+		t.Errorf("the risk is %s, want %s", got, want)
+	}
+}
+
+func describeRisk(v *View) string {
+	r := v.PauseRiskOf(v.Topics()[0])
+	return fmt.Sprint(r.Skipped, " ", r.Offsets, " ", r.Undelivered, " ", r.Unchecked)
+}
