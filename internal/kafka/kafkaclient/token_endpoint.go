@@ -30,7 +30,15 @@ const (
 	encodedHeader                        // URL-encoded, as RFC 6749 demands
 	verbatimHeader                       // as Kafka's clients send it; some endpoints do not decode the header
 	eitherHeader                         // the other header is tried if the endpoint refuses one
+	secretInForm                         // no header
 )
+
+// styleNames tell apart the requests for one token, in errors.
+var styleNames = map[authStyle]string{
+	encodedHeader:  "URL-encoded in the header",
+	verbatimHeader: "unchanged in the header",
+	secretInForm:   "in the form",
+}
 
 // tokenEndpoint asks for tokens with client credentials.
 type tokenEndpoint struct {
@@ -97,27 +105,7 @@ func (e *tokenEndpoint) fetchToken(
 		return none, err
 	}
 
-	var token *oauth2.Token
-	for _, style := range e.stylesToTry(id, secret) {
-		token, err = e.requestToken(ctx, transport, style, id, secret)
-		if err == nil {
-			e.decodesHeader.Store(style == encodedHeader)
-		}
-		if !mayRefuseCredentials(err) {
-			break
-		}
-	}
-
-	// The error's text has the whole body, which may repeat the secret
-	if refused, ok := errors.AsType[*oauth2.RetrieveError](err); ok {
-		return none, fmt.Errorf("status %d, error %.60q", refused.Response.StatusCode, refused.ErrorCode)
-	}
-	if _, isUntrusted := errors.AsType[x509.UnknownAuthorityError](err); isUntrusted {
-		return none, fmt.Errorf("%s (name its CA in %s)", certs.Explain(err), e.caSetting)
-	}
-	if failed, ok := errors.AsType[*url.Error](err); ok { // its text has the address, whose query may have a secret
-		return none, failed.Err
-	}
+	token, err := e.requestInEachStyle(ctx, transport, id, secret)
 	if err != nil {
 		return none, err
 	}
@@ -130,9 +118,62 @@ func (e *tokenEndpoint) fetchToken(
 	}, nil
 }
 
+// requestInEachStyle reports each refusal if they differ. Only one style suits an endpoint, so the refusal of the other
+// style blames the secret, and would hide a cause such as a wrong scope.
+func (e *tokenEndpoint) requestInEachStyle(
+	ctx context.Context,
+	transport http.RoundTripper,
+	id, secret string,
+) (*oauth2.Token, error) {
+	styles := e.stylesToTry(id, secret)
+	var failures []error
+	for _, style := range styles {
+		token, err := e.requestToken(ctx, transport, style, id, secret)
+		if err == nil {
+			e.decodesHeader.Store(style == encodedHeader)
+			return token, nil
+		}
+
+		failures = append(failures, err)
+		if e.authStyle == eitherHeader && !mayRefuseCredentials(err) {
+			break
+		}
+	}
+
+	first, last := failures[0], failures[len(failures)-1]
+	firstCause, lastCause := e.explainFailure(first), e.explainFailure(last)
+	if !isRefusal(first) || !isRefusal(last) || firstCause.Error() == lastCause.Error() {
+		return nil, lastCause
+	}
+	return nil, fmt.Errorf("%w with the secret %s, and %w with the secret %s",
+		firstCause, styleNames[styles[0]], lastCause, styleNames[styles[1]])
+}
+
+func isRefusal(err error) bool {
+	_, isRefused := errors.AsType[*oauth2.RetrieveError](err)
+	return isRefused
+}
+
+// explainFailure returns what may be printed about a failed request.
+func (e *tokenEndpoint) explainFailure(err error) error {
+	// The error's text has the whole body, which may repeat the secret
+	if refused, ok := errors.AsType[*oauth2.RetrieveError](err); ok {
+		return fmt.Errorf("status %d, error %.60q", refused.Response.StatusCode, refused.ErrorCode)
+	}
+	if _, isUntrusted := errors.AsType[x509.UnknownAuthorityError](err); isUntrusted {
+		return fmt.Errorf("%s (name its CA in %s)", certs.Explain(err), e.caSetting)
+	}
+	if failed, ok := errors.AsType[*url.Error](err); ok { // its text has the address, whose query may have a secret
+		return failed.Err
+	}
+	return err
+}
+
 // stylesToTry begins with the header that worked last, because an endpoint may count refusals towards a lockout.
 func (e *tokenEndpoint) stylesToTry(id, secret string) []authStyle {
 	switch {
+	case e.authStyle == encodedHeaderOrForm:
+		return []authStyle{encodedHeader, secretInForm}
 	case e.authStyle != eitherHeader:
 		return []authStyle{e.authStyle}
 	case url.QueryEscape(id+secret) == id+secret: // both headers are the same
@@ -160,10 +201,11 @@ func (e *tokenEndpoint) requestToken(
 	id, secret string,
 ) (*oauth2.Token, error) {
 	request := clientcredentials.Config{ClientID: id, ClientSecret: secret, TokenURL: e.url, EndpointParams: e.form}
-	if style != encodedHeaderOrForm {
-		request.AuthStyle = oauth2.AuthStyleInHeader
-	}
-	if style == verbatimHeader {
+	request.AuthStyle = oauth2.AuthStyleInHeader
+	switch style {
+	case secretInForm:
+		request.AuthStyle = oauth2.AuthStyleInParams
+	case verbatimHeader:
 		transport = basicAuthTransport{RoundTripper: transport, username: id, password: secret}
 	}
 
