@@ -95,3 +95,10 @@ nodeSelector: {{ toJson . }}
 tolerations: {{ toJson . }}
 {{- end }}
 {{- end }}
+
+{{/* Helm passes on the value by which a parent chart switches this chart. If that has worked, no template sees false. */}}
+{{- define "inject.checkEnabled" -}}
+{{- if eq (toString .Values.enabled) "false" }}
+  {{- fail (printf "enabled: false switches nothing off here. In a parent chart, add \"condition: %s.enabled\" to the dependency in Chart.yaml; otherwise remove the value" .Chart.Name) }}
+{{- end }}
+{{- end }}

@@ -1,3 +1,4 @@
+{{- include "inject.checkEnabled" . }}
 {{- $sidecar := include "inject.sidecar" . | fromYaml }}
 {{- include "inject.checkOwnResources" . }}
 {{- if include "inject.byLabel" . }}

@@ -1,5 +1,6 @@
 {{/* Checks what the schema cannot check, and fails with an explanation. brokerPorts checks the ports. */}}
 {{- define "ackproxy.check" -}}
+{{- include "ackproxy.checkEnabled" . }}
 {{- include "ackproxy.checkKeys" . }}
 {{- include "ackproxy.checkObjects" . }}
 {{- include "ackproxy.checkMode" . }}
@@ -11,6 +12,13 @@
   {{- if and $address (not (regexMatch `^(|0\.0\.0\.0|\[::\]|\[?\$\{.+\}\]?):[1-9][0-9]*$` $address)) }}
     {{- fail (printf "config.%s: the Service and the probes cannot reach %s; write :PORT, or leave it out" $key $address) }}
   {{- end }}
+{{- end }}
+{{- end }}
+
+{{/* Helm passes on the value by which a parent chart switches this chart. If that has worked, no template sees false. */}}
+{{- define "ackproxy.checkEnabled" -}}
+{{- if eq (toString .Values.enabled) "false" }}
+  {{- fail (printf "enabled: false switches nothing off here. In a parent chart, add \"condition: %s.enabled\" to the dependency in Chart.yaml; otherwise remove the value" .Chart.Name) }}
 {{- end }}
 {{- end }}
 

@@ -55,6 +55,10 @@ func TestMistakesInValues(t *testing.T) {
 		"chaos: {namespaces: ['*']}":                                          "chaos.namespaces[0]",
 		"chaos: {protect: [payments]}":                                        "write group:NAME",
 		"chaos: {protect: ['group:$(A)']}":                                    "chaos.protect[0]",
+		"enabled: false":                                                      "values.yaml:1:10: enabled: false switches nothing off",
+		"enabled: off":                                                        "enabled: false switches nothing off",
+		"enabled: 'false'":                                                    "enabled: \"false\" is neither true nor false",
+		"enabeld: true":                                                       "enabeld: unknown key",
 		"runAsUser: 0":                                                        "runAsUser",
 		"image: {tag: 1.10}":                                                  "write it in quotes",
 		"- a":                                                                 "where keys are expected",
@@ -93,6 +97,16 @@ func TestEveryValueOfTheChartIsKnown(t *testing.T) {
 func TestLaterValuesOverride(t *testing.T) {
 	r := injectWith(t, "kind: Pod\nspec: "+podSpec, "runAsUser: 5\nimage: {repository: ackproxy, tag: a}", "runAsUser: 6")
 	contains(t, describe(t, r.Manifest), `"runAsUser":6`, "ackproxy:a")
+}
+
+func TestValuesOfAParentChart(t *testing.T) {
+	const manifest = "kind: Pod\nspec: " + podSpec
+	want := string(injectWith(t, manifest, "{}").Manifest)
+	for _, files := range [][]string{{"enabled: true"}, {"enabled: false", "enabled: true"}, {"enabled: null"}} {
+		if got := string(injectWith(t, manifest, files...).Manifest); got != want {
+			t.Errorf("%q: got\n%s\nwant\n%s", files, got, want)
+		}
+	}
 }
 
 func TestExcludedNamespace(t *testing.T) {
