@@ -118,6 +118,14 @@ func (j *judge) mayLateAckHaveCounted(id recordID) bool {
 	return false
 }
 
+// hasPodVanishedInOutage reports whether a proxy has died before it could log the end of an outage, and has no next run
+// under its name. Its file cannot tell that the outage is over.
+func (j *judge) hasPodVanishedInOutage() bool {
+	return slices.ContainsFunc(j.Steps, func(s step) bool {
+		return s.IsRenamed && j.hasStepDuring(s.From-logDelay, s.From, brokerOutages...)
+	})
+}
+
 // hasKillSince says that a run of report must not be judged if it has read the proxies' own files. A simulated kill
 // changes these for a moment, unlike a real one.
 func (t *truth) hasKillSince(at time.Duration) bool {

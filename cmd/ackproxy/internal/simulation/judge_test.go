@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// This file has the invariants, which e2e/README.md states as A to E.
+// This file has the invariants, which e2e/README.md states as A to H.
 
 const (
 	logDelay     = 20 * time.Second // what is newer need not be in the log yet
@@ -46,6 +46,9 @@ func judgeLook(l *look, files []string, scratchDir string) []violation {
 	j.checkLossIsNotOK()
 	j.checkOutageIsNotOK()
 	j.checkCalmRunIsOK()
+	j.checkOutageHasEnded()
+	j.checkCertainLossIsAFinding()
+	j.checkStandstillIsNotOK()
 
 	hasWholePeriod := l.Query.Since == 0
 	if hasWholePeriod && j.IsFinal {
@@ -229,5 +232,41 @@ func (j *judge) checkCalmRunIsOK() {
 		if j.Checks[name] != "ok" && j.hasWorkInPeriod() {
 			j.flag("E: "+name+" is not ok", "%s", j.row().Reasons[name])
 		}
+	}
+}
+
+// checkOutageHasEnded: a minute after the last outage, no finding about an unreachable broker goes on.
+func (j *judge) checkOutageHasEnded() {
+	if j.hasStepDuring(j.query.At-time.Minute, j.At, brokerOutages...) || j.hasPodVanishedInOutage() {
+		return
+	}
+	for _, f := range j.Findings {
+		if _, isUnreachable := f.Causes["unreachable"]; isUnreachable && f.Ongoing {
+			j.flag("F: outage goes on", "%s", f.Text)
+		}
+	}
+}
+
+// checkCertainLossIsAFinding: a loss in the period that is listed for certain makes accounted a finding.
+func (j *judge) checkCertainLossIsAFinding() {
+	if j.Checks["accounted"] == "finding" {
+		return
+	}
+	for id, r := range j.allRecords() {
+		if j.listed[id].isCertainLoss() && r.isLost() && j.isOld(r) && j.isInPeriod(r.SettledAt) {
+			j.flagRecord("G: accounted is "+j.Checks["accounted"], id, r)
+		}
+	}
+}
+
+// checkStandstillIsNotOK: if old records wait, and nothing was delivered for a minute, keeps_up is not ok.
+func (j *judge) checkStandstillIsNotOK() {
+	from := j.query.At - harmfulStall
+	isRecentDelivery := func(c change) bool { return c.What == stateHeld.String() && c.At >= from }
+	wasDelivered := func(r *record) bool { return slices.ContainsFunc(r.History, isRecentDelivery) }
+	hasWaited := func(r *record) bool { return r.State == stateWaiting && r.ChangedAt < from }
+
+	if waiting := j.countRecords(hasWaited); j.Checks["keeps_up"] == "ok" && waiting > 0 && j.countRecords(wasDelivered) == 0 {
+		j.flag("H: keeps_up is ok", "%d records have waited since %v", waiting, from.Round(time.Second))
 	}
 }

@@ -28,6 +28,14 @@ const (
 func proxyName(site int) string         { return fmt.Sprint("proxy-", site) }
 func (w *world) diskOf(site int) string { return filepath.Join(w.dir, proxyName(site)) }
 
+// instanceOf returns the name that the proxy of a site has now.
+func (w *world) instanceOf(site int) string {
+	if n := w.renamings[site].Load(); n > 0 {
+		return fmt.Sprint(proxyName(site), "-", n)
+	}
+	return proxyName(site)
+}
+
 func auditFilesOn(disk string) []string { return must(filepath.Glob(filepath.Join(disk, "*.jsonl"))) }
 
 // loseDisk removes the state of a dead proxy. If its log is moved away too, as a collector would keep it, then the next
@@ -111,7 +119,7 @@ func (w *world) startProxy(site int) stopFunc {
 	if *printsProxyLog {
 		log = zerolog.New(os.Stderr).Level(zerolog.InfoLevel).With().Timestamp().Str("proxy", proxyName(site)).Logger()
 	}
-	proxy := must(app.New(context.Background(), w.proxyConfig(site), log, app.Options{Instance: proxyName(site)}))
+	proxy := must(app.New(context.Background(), w.proxyConfig(site), log, app.Options{Instance: w.instanceOf(site)}))
 	proxy.Start()
 
 	return func(isKill bool) {

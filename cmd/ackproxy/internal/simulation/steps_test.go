@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -123,6 +124,7 @@ func (w *world) inject(s step) {
 			w.produceOne(i % w.plan.Partitions)
 		}
 	case stepIdle:
+		w.triggers.fire(onIdleStart)
 		waitForEnd()
 		w.triggers.fire(onIdleEnd)
 	case stepOutage:
@@ -134,6 +136,12 @@ func (w *world) inject(s step) {
 			w.broker.forgetLocks(partition)
 		}
 		defer w.network.block(func(r route) bool { return isToBroker(r) && r.from != siteHost(operatorSite) }, false)()
+		waitForEnd()
+	case stepRolling:
+		w.restartBrokersInTurn()
+	case stepDLQDown:
+		outage := kfake.Fault{Keys: []kmsg.Key{kmsg.Produce}, Topic: dlqTopic, Err: kerr.NotEnoughReplicas, Count: -1}
+		defer w.broker.Fault(outage).Remove()
 		waitForEnd()
 	case stepCut:
 		routes := toBrokers
@@ -153,9 +161,15 @@ func (w *world) inject(s step) {
 	case stepRestart, stepKill:
 		keepDown(t.proxies, s.Kind == stepKill, waitForEnd)
 	case stepWipe:
+		if s.IsRenamed && w.plan.HasSidecars { // a sidecar dies with its pod
+			t.proxies = append(t.proxies, t.pods...)
+		}
 		keepDown(t.proxies, true, func() {
 			for _, site := range t.sites {
-				w.loseDisk(site, s.IsSilent)
+				w.loseDisk(site, s.IsSilent || s.IsRenamed)
+				if s.IsRenamed {
+					w.renamings[site].Add(1)
+				}
 			}
 			waitForEnd()
 		})
@@ -168,6 +182,20 @@ func (w *world) inject(s step) {
 			w.resetGroup(s.Share)
 			w.triggers.fire(onReset)
 		})
+	}
+}
+
+// restartBrokersInTurn moves the leaders and the coordinator away first, as a controlled shutdown does.
+func (w *world) restartBrokersInTurn() {
+	for node := range w.plan.Brokers {
+		w.broker.handOver(int32(node))
+		time.Sleep(handoverTime)
+
+		address := brokerAddress(operatorSite, node).Addr()
+		unblock := w.network.block(func(r route) bool { return r.to == address && r.from != siteHost(operatorSite) }, false)
+		time.Sleep(downTime)
+		unblock()
+		time.Sleep(catchUpTime)
 	}
 }
 

@@ -141,6 +141,8 @@ const (
 	stepCut      stepKind = "cut"      // connections are reset, every few seconds
 	stepLeader   stepKind = "leader"   // partitions get another leader, which does not know their locks
 	stepReboot   stepKind = "reboot"   // brokers are down for a while, and forget their locks
+	stepRolling  stepKind = "rolling"  // the brokers shut down gracefully and return, one after the other
+	stepDLQDown  stepKind = "dlqdown"  // the DLQ topic takes no records
 	stepSlow     stepKind = "slow"     // members need far longer, but less than the lock
 	stepHang     stepKind = "hang"     // members need longer than the lock for each batch
 	stepStuck    stepKind = "stuck"    // members do nothing until the step ends
@@ -151,7 +153,9 @@ const (
 var (
 	calmSteps = []stepKind{stepIdle, stepBurst}
 	// pathFaults can keep an event from a log, or a response from a proxy. A pod that dies takes its connections along.
-	pathFaults = []stepKind{stepCrash, stepRestart, stepKill, stepWipe, stepOutage, stepReboot, stepCut}
+	pathFaults = []stepKind{stepCrash, stepRestart, stepKill, stepWipe, stepOutage, stepReboot, stepRolling, stepCut}
+	// brokerOutages make a broker unreachable.
+	brokerOutages = []stepKind{stepOutage, stepReboot, stepRolling}
 )
 
 // trigger is an event for which a step waits.
@@ -163,6 +167,7 @@ const (
 	onReset        trigger = "reset"         // the group's offsets were just reset
 	onReplay       trigger = "replay"        // a settled record is delivered again
 	onJoin         trigger = "join"          // a pod is about to start
+	onIdleStart    trigger = "idle-start"    // the last records have arrived
 	onIdleEnd      trigger = "idle-end"      // records are about to arrive again
 	onOutage       trigger = "outage"        // brokers have just become unreachable
 )
@@ -181,13 +186,15 @@ type step struct {
 	Share               float64 // how severe it is, from 0.1 to 1
 	IsSilent            bool    // an outage drops packets; only one end notices a cut; no run reports a wipe
 	IsAtClients         bool    // the cut is between pod and proxy
+	IsRenamed           bool    `json:",omitzero"` // after the wipe, the proxy has a new name, as in a Deployment
 }
 
 func (s step) end() time.Duration { return s.From + s.Length }
 
 func (s step) String() string {
-	return fmt.Sprintf("%s %.1fs-%.1fs trigger=%s pod=%d thread=%d broker=%d share=%.1f silent=%t clients=%t", s.Kind,
-		s.From.Seconds(), s.end().Seconds(), s.Trigger, s.Pod, s.Thread, s.Broker, s.Share, s.IsSilent, s.IsAtClients)
+	return fmt.Sprintf("%s %.1fs-%.1fs trigger=%s pod=%d thread=%d broker=%d share=%.1f silent=%t clients=%t renamed=%t",
+		s.Kind, s.From.Seconds(), s.end().Seconds(), s.Trigger, s.Pod, s.Thread, s.Broker, s.Share, s.IsSilent,
+		s.IsAtClients, s.IsRenamed)
 }
 
 // hasStepDuring reports whether a step of one of some kinds overlaps a period.
