@@ -65,7 +65,7 @@ func readOrWriteElements(w *walker, elementPtr any, count int) {
 			v.walkFields(w)
 		}
 	default:
-		panic("codec: an element without a case in walkElements")
+		panic("codec: an element without a case in readOrWriteElements")
 	}
 }
 

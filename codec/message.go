@@ -26,7 +26,7 @@ func readOrWriteMessage(w *walker, messagePtr any) {
 	case *TxnShareAcknowledgeResponse:
 		m.walkFields(w)
 	default:
-		panic("codec: a message without a case in walkMessage")
+		panic("codec: a message without a case in readOrWriteMessage")
 	}
 }
 
