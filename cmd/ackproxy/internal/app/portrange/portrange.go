@@ -15,7 +15,7 @@ import (
 )
 
 // Usage describes the flag that sets a Range.
-const Usage = "listen only on the ports `FIRST-LAST`, as in 20000-20099 (default: any free ports)"
+const Usage = "listen only on the ports `FIRST-LAST`, as in 20000-20099"
 
 // Range is the value of a flag. The zero Range allows every port.
 type Range struct {

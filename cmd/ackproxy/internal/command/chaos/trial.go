@@ -102,7 +102,7 @@ func newChaosTestCmd() *cobra.Command {
 		"use the Kafka brokers at `ADDR,ADDR` instead of starting one; the topic must not exist yet")
 	f.StringVar(&c.Compression, "compression", "none",
 		"compress the records with `CODEC`: none, gzip, snappy, lz4 or zstd")
-	f.Var(&c.Ports, "ports", portrange.Usage)
+	f.Var(&c.Ports, "ports", portrange.Usage+" (default: any free ports)")
 	f.IntVar(&c.seed, "seed", 0, "use the seed `N` instead of the scenario's")
 	f.StringVar(&c.junitPath, "junit", "", "write a JUnit XML report to `FILE`")
 	f.StringVar(&c.logPath, "log", "",

@@ -63,7 +63,8 @@ Exit codes:
 	cmd.Flags().Uint64Var(&o.Seed, "seed", 1, "seed `N` of the members' random choices")
 	cmd.Flags().BoolVar(&o.TLS, "tls", false, "use TLS between clients, proxy and brokers")
 	cmd.Flags().BoolVar(&open, "open", false, "open the web UI in a browser")
-	cmd.Flags().Var(&o.Ports, "ports", portrange.Usage)
+	cmd.Flags().Var(&o.Ports, "ports",
+		portrange.Usage+" (default: 9464 for the web UI if it is free, and any free ports for brokers and proxies)")
 	format.Flag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if err := checkFlagsAndSetDefaults(cmd, &o, !o.Once || open); err != nil {
