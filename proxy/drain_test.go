@@ -359,7 +359,7 @@ func TestDrainAnswersPendingRequests(t *testing.T) {
 
 func TestDrainNamesTheMemberWhoseFetchItAwaits(t *testing.T) {
 	t.Parallel()
-	d := connect(t, Config{DrainTimeout: time.Hour}, sources["loop"])
+	d := connect(t, Config{DrainTimeout: 2 * testkit.Patience}, sources["loop"])
 	d.send(fetchFor(1, 0, -1))
 	stopped := stopping(t.Context(), d.srv)
 
