@@ -507,9 +507,11 @@ func TestClientResetsDuringADelay(t *testing.T) {
 		verdict  policy.Verdict
 		half     bool // the client has already sent a FIN
 		requests int  // requests that reach the broker
+		// The delay ends before the proxy polls for a reset. It begins only after the reset, which could else come too late.
+		isShort bool
 	}{
 		"of the request":                {verdict: policy.Verdict{DelayForward: time.Hour}},
-		"of the request, a short one":   {verdict: policy.Verdict{DelayForward: 300 * time.Millisecond}},
+		"of the request, a short one":   {verdict: policy.Verdict{DelayForward: time.Millisecond}, isShort: true},
 		"of the answer":                 {verdict: policy.Verdict{DelayReply: time.Hour}, requests: 1},
 		"of the answer, client is half": {verdict: policy.Verdict{DelayReply: time.Hour}, half: true, requests: 1},
 	} {
@@ -517,12 +519,16 @@ func TestClientResetsDuringADelay(t *testing.T) {
 			onBothCalls(t, func(t *testing.T, src source, waits bool) {
 				t.Parallel()
 				delayed, got := make(chan struct{}, 2), make(chan int, 1)
+				hasReset := make(chan struct{})
 				p := fixed{
 					waits:  waits,
-					budget: 20 * time.Second,
+					budget: testkit.Patience,
 					decide: func(context.Context, *policy.Request) (policy.Verdict, error) {
 						if c.verdict.DelayForward > 0 {
 							delayed <- struct{}{}
+						}
+						if c.isShort {
+							<-hasReset
 						}
 						return c.verdict, nil
 					},
@@ -553,6 +559,7 @@ func TestClientResetsDuringADelay(t *testing.T) {
 				time.Sleep(100 * time.Millisecond)
 				client.SetLinger(0)
 				client.Close()
+				close(hasReset)
 				testkit.Eventually(t, "the connection's end", func() bool { return s.open() == 0 })
 
 				if n := <-got; n != c.requests {
