@@ -181,6 +181,23 @@ outer: ## check: starts a second run
 	c.releaseCheck("", true, "test-all outer", `Another release-check is running`)
 }
 
+func TestMissingFlockIsNamed(t *testing.T) {
+	t.Parallel()
+	bin := t.TempDir()
+	for _, name := range []string{"bash", "dirname", "git", "go", "grep", "mkdir", "mktemp", "rm", "touch"} {
+		path, err := exec.LookPath(name)
+		if err = errors.Join(err, os.Symlink(path, filepath.Join(bin, name))); err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	cmd := exec.CommandContext(t.Context(), filepath.Join(newCheckout(t, "").dir, ".ci/release-check"))
+	cmd.Env = append(os.Environ(), "PATH="+bin)
+	if out, err := cmd.CombinedOutput(); err == nil || !strings.Contains(string(out), "needs the program flock") {
+		t.Errorf("got %v and %q, want a refusal that names flock", err, out)
+	}
+}
+
 func TestCheckMayNotChangeATrackedFile(t *testing.T) {
 	t.Parallel()
 	c := newCheckout(t, `
