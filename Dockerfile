@@ -1,6 +1,6 @@
-# The newest patch release of Go 1.26, for its security fixes. To pin it, use --build-arg GO_IMAGE=docker.io/library/golang:1.26@sha256:…
-# This command prints the digest: docker buildx imagetools inspect docker.io/library/golang:1.26
-ARG GO_IMAGE=docker.io/library/golang:1.26
+# The newest patch release of Go 1.27, for its security fixes. To pin it, use --build-arg GO_IMAGE=docker.io/library/golang:1.27@sha256:…
+# This command prints the digest: docker buildx imagetools inspect docker.io/library/golang:1.27
+ARG GO_IMAGE=docker.io/library/golang:1.27
 FROM ${GO_IMAGE} AS build
 ARG VERSION=0.14.0
 ARG COMMIT=unknown

@@ -11,9 +11,9 @@ permissions:
 jobs:
   test-all:
     runs-on: ubuntu-24.04
-    # ci.yaml gives the reasons for this container.
+    # ci.yaml gives the reasons for this container. Its Go is the one of the published binaries.
     container:
-      image: golang:1.26-bookworm
+      image: golang:1.27-bookworm
       options: --init --cap-add SYS_ADMIN --cap-add NET_ADMIN
     timeout-minutes: 150
     steps:
@@ -37,6 +37,20 @@ jobs:
       - name: Build the packages of all systems
         run: make dist
 
+  # What a visitor installs today.
+  newest-go:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 45
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-go@v6
+        with:
+          go-version: stable
+          check-latest: true
+      - run: make test
+
   flaky:
     runs-on: ubuntu-24.04
     container:
@@ -53,7 +67,7 @@ jobs:
 
   govulncheck:
     runs-on: ubuntu-24.04
-    container: golang:1.26-bookworm
+    container: golang:1.27-bookworm # the standard library of the published binaries
     timeout-minutes: 30
     strategy:
       fail-fast: false # a finding in one module must not hide those in the others
