@@ -18,7 +18,12 @@ func Metadata(ctx context.Context, r kmsg.Requestor, topics ...string) (*kmsg.Me
 	for _, name := range topics {
 		req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{Topic: &name})
 	}
-	return req.RequestWith(ctx, r)
+
+	resp, err := req.RequestWith(ctx, r)
+	if IsLoginError(err) {
+		err = WithoutDialPrefix(err)
+	}
+	return resp, err
 }
 
 // Topic returns the metadata of one topic, or its error.

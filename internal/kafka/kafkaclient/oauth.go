@@ -2,10 +2,13 @@ package kafkaclient
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
+	"fmt"
 	"net/url"
 	"strings"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/sasl"
 	"github.com/twmb/franz-go/pkg/sasl/oauth"
 
@@ -32,11 +35,12 @@ func (s *SASL) newOAuthMechanism() (sasl.Mechanism, error) {
 		return nil, err
 	}
 
-	mechanism := oauth.Oauth(func(ctx context.Context) (oauth.Auth, error) {
-		token, err := source.token(ctx)
-		return oauth.Auth{Token: strings.TrimSpace(token), Extensions: extensions}, err
-	})
-	return confirmingMechanism{Mechanism: mechanism, confirm: source.confirm}, nil
+	return &oauthMechanism{source: source, extensions: extensions}, nil
+}
+
+// UsesOAuth reports whether a cluster authenticates with an OAuth token. Amazon MSK's IAM only borrows the mechanism.
+func UsesOAuth(c Cluster) bool {
+	return c.SASL != nil && c.SASL.Mechanism == oauthBearer && !UsesIAM(c)
 }
 
 // tokenSource gives the token for each authentication.
@@ -45,30 +49,62 @@ type tokenSource struct {
 	confirm func() // is called when a broker has accepted a token
 }
 
-// confirmingMechanism calls confirm after each authentication that succeeds.
-type confirmingMechanism struct {
-	sasl.Mechanism
-	confirm func()
+// oauthMechanism tells its source of each authentication that succeeds, and explains those that fail.
+type oauthMechanism struct {
+	source     *tokenSource
+	extensions map[string]string
+	repeater   errorRepeater
 }
+
+// Name implements sasl.Mechanism.
+func (*oauthMechanism) Name() string { return oauthBearer }
 
 // Authenticate implements sasl.Mechanism.
-func (m confirmingMechanism) Authenticate(ctx context.Context, host string) (sasl.Session, []byte, error) {
-	session, message, err := m.Mechanism.Authenticate(ctx, host)
-	return confirmingSession{Session: session, confirm: m.confirm}, message, err
+func (m *oauthMechanism) Authenticate(ctx context.Context, host string) (sasl.Session, []byte, error) {
+	token, err := m.source.token(ctx)
+	if errors.Is(err, ErrToken) {
+		return nil, nil, m.repeater.newError(ErrToken, err.Error())
+	}
+	if err != nil {
+		return nil, nil, err
+	}
+
+	auth := oauth.Auth{Token: strings.TrimSpace(token), Extensions: m.extensions}
+	session, message, err := auth.AsMechanism().Authenticate(ctx, host)
+	return oauthSession{Session: session, token: auth.Token, mechanism: m}, message, err
 }
 
-type confirmingSession struct {
+type oauthSession struct {
 	sasl.Session
-	confirm func()
+	token     string
+	mechanism *oauthMechanism
 }
 
-// Challenge implements sasl.Session.
-func (s confirmingSession) Challenge(resp []byte) (bool, []byte, error) {
-	done, message, err := s.Session.Challenge(resp)
+// Challenge implements sasl.Session. Any challenge is a refusal. The broker would only repeat it in its next response,
+// whose error the client library does not let us extend.
+func (s oauthSession) Challenge(challenge []byte) (bool, []byte, error) {
+	if len(challenge) > 0 {
+		if claims, isJWT := readClaims(s.token); isJWT {
+			text := explainRefusedToken(challenge, claims)
+			return false, nil, s.mechanism.repeater.newError(kerr.SaslAuthenticationFailed, text)
+		}
+	}
+
+	done, message, err := s.Session.Challenge(challenge)
 	if done && err == nil {
-		s.confirm()
+		s.mechanism.source.confirm()
 	}
 	return done, message, err
+}
+
+// explainRefusedToken adds the claims that brokers check, because they do not say which of them is wrong.
+func explainRefusedToken(challenge []byte, claims jwtClaims) string {
+	var refusal struct{ Status string }
+	if json.Unmarshal(challenge, &refusal) != nil || refusal.Status == "" {
+		refusal.Status = string(challenge)
+	}
+	return fmt.Sprintf("%s: %q for a token with %s", kerr.SaslAuthenticationFailed.Message,
+		printableDescription(refusal.Status, claims.token), claims.describe("iss", "aud", "exp"))
 }
 
 func (s *SASL) newTokenSource() (*tokenSource, error) {
@@ -79,13 +115,10 @@ func (s *SASL) newTokenSource() (*tokenSource, error) {
 		return newPropertiesTokenSource(s.properties)
 	case s.AWSRegion != "":
 		return newIAMTokenSource(s.AWSRegion, clientprops.IAM{})
+	case s.AzureScope != "":
+		return newAzureTokenSource(s.AzureScope, s.ClientID), nil
 	case s.TokenURL == "":
 		return newFileTokenSource(s.TokenFile)
-	}
-
-	readSecret, err := newSecretFileReader("client_secret", s.ClientSecretFile)
-	if err != nil {
-		return nil, err
 	}
 
 	endpoint := tokenEndpoint{
@@ -94,16 +127,28 @@ func (s *SASL) newTokenSource() (*tokenSource, error) {
 		form:      url.Values{},
 		ca:        s.TokenCA,
 		caSetting: "sasl.token_ca",
-		credentials: func(ctx context.Context) (id, secret string, err error) {
-			secret, err = readSecret(ctx)
-			return s.ClientID, secret, err
-		},
 	}
 	if scopes := strings.Fields(s.Scope); len(scopes) > 0 {
 		endpoint.form.Set("scope", strings.Join(scopes, " "))
 	}
 	if s.Audience != "" {
 		endpoint.form.Set("audience", s.Audience)
+	}
+	if s.ClientAssertionFile != "" {
+		return endpoint.newAssertionTokenSource(assertionFile{
+			path:          s.ClientAssertionFile,
+			assertionType: s.ClientAssertionType,
+			clientID:      s.ClientID,
+		})
+	}
+
+	readSecret, err := newSecretFileReader("client_secret", s.ClientSecretFile)
+	if err != nil {
+		return nil, err
+	}
+	endpoint.credentials = func(ctx context.Context) (id, secret string, err error) {
+		secret, err = readSecret(ctx)
+		return s.ClientID, secret, err
 	}
 	return endpoint.newTokenSource()
 }

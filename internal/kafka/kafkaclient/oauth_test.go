@@ -69,6 +69,15 @@ func TestLoginMistakes(t *testing.T) {
 		`{mechanism: PLAIN, username: a, password_file: b, token_file: c}`: "token_file: is not used",
 		`{mechanism: PLAIN, username: a, password_file: b, aws_region: c}`: "aws_region: is not used",
 		`{mechanism: OAUTHBEARER, aws_region: eu-west-1, token_file: c}`:   "token_file: is not used",
+
+		`{mechanism: OAUTHBEARER, client_assertion_file: a}`:                                      "token_url: is missing",
+		`{mechanism: OAUTHBEARER, token_url: u, client_assertion_file: a, client_secret_file: b}`: "remove one of them",
+		`{mechanism: OAUTHBEARER, token_file: a, client_assertion_file: b}`:                       "client_assertion_file: is not used",
+		`{mechanism: OAUTHBEARER, token_file: a, client_assertion_type: b}`:                       "client_assertion_type: is not used",
+		`{mechanism: OAUTHBEARER, token_url: u, client_asertion_file: a}`:                         "the nearest known key is client_assertion_file",
+		`{mechanism: OAUTHBEARER, azure_scope: s, token_url: u}`:                                  "token_url: is not used",
+		`{mechanism: OAUTHBEARER, azure_scope: s, aws_region: eu-west-1}`:                         "azure_scope: is not used",
+		`{mechanism: PLAIN, username: a, password_file: b, azure_scope: s}`:                       "azure_scope: is not used",
 	} {
 		if _, m := settings.Read[SASL]([]byte(text)); !strings.Contains(fmt.Sprint(m.Err()), want) {
 			t.Errorf("%s: got the error %v, want %q", text, m.Err(), want)

@@ -64,7 +64,7 @@ func differsOnlyInCredentials(loaded, current *clientprops.File) bool {
 		return before == now
 	}
 	return now.TokenURL == before.TokenURL && now.Form.Encode() == before.Form.Encode() &&
-		maps.Equal(now.Extensions, before.Extensions)
+		maps.Equal(now.Extensions, before.Extensions) && now.AssertionFile == before.AssertionFile
 }
 
 func newPropertiesPasswordSource(loaded *clientprops.File) func(context.Context) (scram.Auth, error) {
@@ -101,6 +101,14 @@ func newPropertiesTokenSource(loaded *clientprops.File) (*tokenSource, error) {
 			return current.OAuth.ClientID, current.OAuth.ClientSecret, nil
 		},
 	}
+	if oauth.AssertionFile != "" {
+		return endpoint.newAssertionTokenSource(assertionFile{
+			path:          oauth.AssertionFile,
+			assertionType: oauth.AssertionType,
+			clientID:      oauth.ClientID,
+		})
+	}
+
 	if oauth.EncodesCredentials {
 		endpoint.authStyle = encodedHeader
 	} else if oauth.MayEncodeCredentials {

@@ -132,7 +132,8 @@ func (r *reconnectLimiter) recordFailure(broker kgo.BrokerMetadata, err error) {
 		retry = &backoff.Backoff{Urgency: r.urgency}
 	}
 	retry.Fail()
-	r.failing[brokerHostPort(broker)] = failure{err: err, at: time.Now(), retry: retry}
+	// The library would put its prefix before a BackoffError once more.
+	r.failing[brokerHostPort(broker)] = failure{err: WithoutDialPrefix(err), at: time.Now(), retry: retry}
 }
 
 // recordSuccess ends a failure of the kind that the success disproves. An old connection still works after a password
@@ -159,8 +160,7 @@ func (r *reconnectLimiter) recordSuccess(broker kgo.BrokerMetadata, authenticate
 
 func isCredentialError(err error) bool {
 	_, misconfigured := errors.AsType[*SecurityError](err)
-	return misconfigured || errors.Is(err, kerr.SaslAuthenticationFailed) ||
-		errors.Is(err, kerr.UnsupportedSaslMechanism) || errors.Is(err, ErrToken)
+	return misconfigured || IsLoginError(err) || errors.Is(err, kerr.UnsupportedSaslMechanism)
 }
 
 func brokerHostPort(broker kgo.BrokerMetadata) string {

@@ -48,6 +48,19 @@ func loginKinds(caFile, tokenFile string) map[string]loginKind {
 			options: []string{"clientId=shop", "clientSecret=SECRET", "scope=kafka", "ssl.truststore.location=" + caFile,
 				"ssl.truststore.password=SECRET"},
 		},
+		"Java, assertion": {
+			lines:   forJava(oauth, java, tokenURL+"https://idp.example.com", "sasl.oauthbearer.assertion.file="+tokenFile),
+			module:  oauthModule,
+			options: []string{"clientId=shop", "ssl.truststore.location=" + caFile, "ssl.truststore.password=SECRET"},
+		},
+		"Strimzi, assertion": {
+			lines:  forJava(oauth, strimzi),
+			module: oauthModule,
+			options: []string{"oauth.client.id=shop", "oauth.client.assertion.location=" + tokenFile,
+				"oauth.client.assertion.type=urn:ietf:params:oauth:client-assertion-type:jwt-spiffe",
+				"oauth.ssl.truststore.password=SECRET", "oauth.token.endpoint.uri=https://idp.example.com",
+				"oauth.ssl.truststore.location=" + caFile},
+		},
 		"Java, token file": {
 			lines:  forJava(oauth, java, tokenURL+"file:"+tokenFile),
 			module: oauthModule,

@@ -16,18 +16,18 @@ func WithAttemptTimeout(
 	client *kgo.Client,
 	timeout time.Duration,
 ) (context.Context, context.CancelFunc) {
-	if monitor := backgroundMonitor(client); monitor != nil {
-		return monitor.WithAttemptTimeout(ctx, timeout)
+	if limiter := reconnectLimiterOf(client); limiter != nil {
+		return limiter.monitor.WithAttemptTimeout(ctx, timeout)
 	}
 	return failover.WithTimeout(ctx, timeout)
 }
 
-// backgroundMonitor returns nil for a client without WithBackoff.
-func backgroundMonitor(client *kgo.Client) *failover.Monitor {
+// reconnectLimiterOf returns nil for a client without WithBackoff.
+func reconnectLimiterOf(client *kgo.Client) *reconnectLimiter {
 	hooks, _ := client.OptValue(kgo.WithHooks).([]kgo.Hook)
 	for _, hook := range hooks {
 		if r, ok := hook.(*reconnectLimiter); ok {
-			return r.monitor
+			return r
 		}
 	}
 	return nil

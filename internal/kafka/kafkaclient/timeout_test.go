@@ -23,7 +23,7 @@ func TestOnlyBackgroundClientsHaveGrowingTimeouts(t *testing.T) {
 		}
 		defer client.Close()
 
-		if isFixed := backgroundMonitor(client) == nil; isFixed != wantFixed {
+		if isFixed := reconnectLimiterOf(client) == nil; isFixed != wantFixed {
 			t.Errorf("the timeout ignores slow brokers: %v, want %v", isFixed, wantFixed)
 		}
 	}

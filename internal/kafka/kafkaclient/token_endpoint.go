@@ -5,6 +5,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"net/http"
 	"net/url"
@@ -31,6 +32,7 @@ const (
 	verbatimHeader                       // as Kafka's clients send it; some endpoints do not decode the header
 	eitherHeader                         // the other header is tried if the endpoint refuses one
 	secretInForm                         // no header
+	assertionInForm                      // no header, and a JWT takes the place of the secret
 )
 
 // styleNames tell apart the requests for one token, in errors.
@@ -50,6 +52,8 @@ type tokenEndpoint struct {
 	caSetting   string // for errors
 	authStyle   authStyle
 	credentials func(context.Context) (id, secret string, err error)
+
+	assertionType string // for assertionInForm
 
 	decodesHeader atomic.Bool // for eitherHeader: the endpoint's last token was for the encoded header
 }
@@ -141,7 +145,7 @@ func (e *tokenEndpoint) requestInEachStyle(
 	}
 
 	first, last := failures[0], failures[len(failures)-1]
-	firstCause, lastCause := e.explainFailure(first), e.explainFailure(last)
+	firstCause, lastCause := e.explainFailure(first, secret), e.explainFailure(last, secret)
 	if !isRefusal(first) || !isRefusal(last) || firstCause.Error() == lastCause.Error() {
 		return nil, lastCause
 	}
@@ -155,16 +159,24 @@ func isRefusal(err error) bool {
 }
 
 // explainFailure returns what may be printed about a failed request.
-func (e *tokenEndpoint) explainFailure(err error) error {
+func (e *tokenEndpoint) explainFailure(err error, secret string) error {
 	// The error's text has the whole body, which may repeat the secret
 	if refused, ok := errors.AsType[*oauth2.RetrieveError](err); ok {
-		return fmt.Errorf("status %d, error %.60q", refused.Response.StatusCode, refused.ErrorCode)
+		text := fmt.Sprintf("status %d, error %q", refused.Response.StatusCode,
+			printableErrorCode(refused.ErrorCode, secret))
+		if e.authStyle == assertionInForm {
+			text += explainRefusedAssertion(refused, secret)
+		}
+		return errors.New(text)
 	}
 	if _, isUntrusted := errors.AsType[x509.UnknownAuthorityError](err); isUntrusted {
 		return fmt.Errorf("%s (name its CA in %s)", certs.Explain(err), e.caSetting)
 	}
 	if failed, ok := errors.AsType[*url.Error](err); ok { // its text has the address, whose query may have a secret
-		return failed.Err
+		err = failed.Err
+	}
+	if e.authStyle == assertionInForm { // package http repeats a malformed response
+		return errors.New(shorten(withoutSecret(err.Error(), secret), maxDescriptionLength))
 	}
 	return err
 }
@@ -205,6 +217,13 @@ func (e *tokenEndpoint) requestToken(
 	switch style {
 	case secretInForm:
 		request.AuthStyle = oauth2.AuthStyleInParams
+	case assertionInForm:
+		request.AuthStyle = oauth2.AuthStyleInParams
+		request.ClientSecret = ""
+		request.EndpointParams = url.Values{}
+		maps.Copy(request.EndpointParams, e.form)
+		request.EndpointParams.Set("client_assertion_type", e.assertionType)
+		request.EndpointParams.Set("client_assertion", secret)
 	case verbatimHeader:
 		transport = basicAuthTransport{RoundTripper: transport, username: id, password: secret}
 	}

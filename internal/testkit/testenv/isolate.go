@@ -8,7 +8,7 @@ import (
 )
 
 // userVariable matches the environment variables that hold a user's own settings, clusters and credentials.
-var userVariable = regexp.MustCompile(`^(ACKPROXY_|KAFKA_|AWS_|KUBECONFIG$|KUBERNETES_SERVICE_|HELM_KUBE)`)
+var userVariable = regexp.MustCompile(`^(ACKPROXY_|KAFKA_|AWS_|AZURE_|KUBECONFIG$|KUBERNETES_SERVICE_|HELM_KUBE)`)
 
 // isolatedVariable tells a child of a test that its environment comes from the test, not from the user.
 const isolatedVariable = "TEST_ISOLATED"

@@ -119,5 +119,13 @@ func (r *reader) refuseClass(key, hint string) {
 	if class := r.propertyValue(key); javaName.MatchString(class) {
 		problem = "ackproxy cannot run the Java class " + class
 	}
+
+	isOAuth := strings.EqualFold(r.properties[r.mechanismKey()].value, oauthBearer)
+	if isOAuth && strings.Contains(strings.ToLower(r.propertyValue(key)), "azure") {
+		hint = azureHint
+		if r.overrides.AreImpossible {
+			hint += ". This command reads no configuration, so write that file yourself, or use another properties file"
+		}
+	}
 	r.addError(key, problem, hint)
 }

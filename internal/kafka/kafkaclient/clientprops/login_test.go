@@ -151,7 +151,7 @@ func TestOtherIdentitiesAreRefusedByName(t *testing.T) {
 		strimziOptions + `oauth.refresh.token="SECRET";`:                            "oauth.refresh.token",
 		strimziOptions + `oauth.access.token="SECRET";`:                             "oauth.access.token",
 		strimziOptions + `oauth.password.grant.username="u";`:                       "oauth.password.grant.username",
-		strimziOptions + `oauth.client.assertion.location="/jwt";`:                  "oauth.client.assertion.location",
+		strimziOptions + `oauth.client.assertion="SECRET";`:                         "oauth.client.assertion",
 		strimziOptions + `oauth.client.credentials.grant.type="x";`:                 "grant.type",
 		librdkafkaFile + "sasl.oauthbearer.grant.type=urn:jwt-bearer":               "grant.type",
 		librdkafkaFile + "sasl.oauthbearer.metadata.authentication.type=azure_imds": "metadata.authentication.type",

@@ -19,6 +19,10 @@ type OAuth struct {
 	CA                     Store      // verifies TokenURL
 	CASetting              string     // where the file's client takes that CA from
 
+	AssertionFile   string // has a JWT that takes the place of ClientSecret
+	AssertionType   string // empty means that of RFC 7523
+	AssertionSource Place  // names AssertionFile
+
 	Extensions map[string]string
 	Source     Place // names TokenFile or TokenURL
 
@@ -32,6 +36,8 @@ const (
 	keyMethod   = oauthPrefix + "method"
 	keyClientID = oauthPrefix + "client.credentials.client.id"
 	keySecret   = oauthPrefix + "client.credentials.client.secret"
+
+	keyAssertionFile = oauthPrefix + "assertion.file"
 
 	oauthPackage       = "org.apache.kafka.common.security.oauthbearer."
 	oauthModule        = oauthPackage + "OAuthBearerLoginModule"
@@ -50,8 +56,8 @@ const javaOptionPattern = `clientId|clientSecret|scope|extension_.*|unsecured.*|
 // another client, so that the file's own client ignores them.
 var (
 	knownJavaKey = regexp.MustCompile(`^(token\.endpoint\.url|client\.credentials\.client\.(id|secret)|scope|` +
-		`header\.urlencode|jwt\.(retriever|validator)\.class|(scope|sub)\.claim\.name|clock\.skew\.seconds|` +
-		`(expected|allow\.unverified)\.(audience|issuer)|jwks\..*)$|` + knownLibrdkafkaKey.String())
+		`assertion\.file|header\.urlencode|jwt\.(retriever|validator)\.class|(scope|sub)\.claim\.name|` +
+		`clock\.skew\.seconds|(expected|allow\.unverified)\.(audience|issuer)|jwks\..*)$|` + knownLibrdkafkaKey.String())
 	knownOAuthOption = regexp.MustCompile(
 		`^(` + javaOptionPattern + `|oauth\.(` + strimziClientPattern + `|` + strimziBrokerPattern + `))$`)
 	knownLibrdkafkaKey = regexp.MustCompile(`^(method|token\.endpoint\.url|(client\.credentials\.)?client\.(id|secret)|` +
@@ -92,7 +98,8 @@ func (r *reader) readOAuthOptions() loginOptions {
 // readJavaOAuth reads the settings of Apache Kafka's own login handler, which Confluent uses too.
 func (r *reader) readJavaOAuth() *OAuth {
 	const keyRetriever = oauthPrefix + "jwt.retriever.class"
-	hint := r.orYAML("use a client id and a secret instead, or "+keyTokenURL+"=file:/PATH for a token in a file", oauthYAML)
+	hint := r.orYAML("use a client id and a secret instead, or "+keyAssertionFile+" for a client assertion, or "+
+		keyTokenURL+"=file:/PATH for a token in a file", oauthYAML)
 	options := r.readOAuthOptions()
 	r.refuseOtherClasses(keyRetriever, hint, oauthPackage+"DefaultJwtRetriever", oauthPackage+"FileJwtRetriever",
 		oauthPackage+"ClientCredentialsJwtRetriever")
@@ -117,13 +124,23 @@ func (r *reader) readJavaOAuth() *OAuth {
 	o.CA = r.readTokenTrustStore(options, "ssl.")
 	o.CASetting = "the option ssl.truststore.location of " + keyJAAS
 
+	if path := r.propertyValue(keyAssertionFile); path != "" {
+		o.AssertionFile = r.resolveStorePath(keyAssertionFile, path)
+		o.AssertionSource = r.placeOf(keyAssertionFile)
+		if o.ClientSecret != "" {
+			r.addError(keyAssertionFile, "the file also has a client secret. Kafka's client uses the assertion "+
+				"since 4.3, and the secret before", "remove one of them")
+		}
+	}
+
 	scope := valueOf(keyScope, "scope")
-	if o.EncodesCredentials {
+	if o.EncodesCredentials || o.AssertionFile != "" {
 		scope = url.QueryEscape(scope)
 	}
 	o.Form = r.parseScope(cmp.Or(r.firstKeyWithValue(keyScope), keyJAAS), scope)
 
-	r.requireClientCredentials(o, keyLoginHandler, "set "+keyTokenURL+", "+keyClientID+" and "+keySecret)
+	r.requireClientCredentials(o, keyLoginHandler, "set "+keyTokenURL+", "+keyClientID+" and "+keySecret+
+		", or "+keyAssertionFile+" in place of the secret")
 	return o
 }
 
@@ -194,12 +211,15 @@ func (r *reader) requireClientCredentials(o *OAuth, key, hint string) {
 	r.refuseJoinedSetting(o.Source.Property, address, joinedSetting)
 
 	var missing []string
-	for _, part := range [][2]string{
-		{"token endpoint", o.TokenURL}, {"client id", o.ClientID}, {"client secret", o.ClientSecret},
-	} {
-		if part[1] == "" {
-			missing = append(missing, part[0])
-		}
+	if o.TokenURL == "" {
+		missing = append(missing, "token endpoint")
+	}
+	isStrimzi := o.strimziOptions != nil // its client wants an id even beside an assertion
+	if o.ClientID == "" && (o.AssertionFile == "" || isStrimzi) {
+		missing = append(missing, "client id")
+	}
+	if o.ClientSecret == "" && o.AssertionFile == "" {
+		missing = append(missing, "client secret")
 	}
 
 	if missing != nil && len(r.mistakes) == 0 { // a refused setting may have been meant to replace them

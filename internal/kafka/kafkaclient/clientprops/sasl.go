@@ -31,6 +31,7 @@ const (
 
 	passwordYAML = "write kafka_client: {sasl: {mechanism: SCRAM-SHA-512, username: NAME, password_file: FILE}} in the YAML configuration"
 	oauthYAML    = "write kafka_client: {sasl: {mechanism: OAUTHBEARER, token_url: URL, client_id: ID, client_secret_file: FILE}} in the YAML configuration"
+	azureHint    = "for Azure's workload identity, write kafka_client: {sasl: {mechanism: OAUTHBEARER, azure_scope: SCOPE}} in ackproxy's configuration file"
 	iamYAML      = "write kafka_client: {sasl: {mechanism: OAUTHBEARER, aws_region: REGION}} in the YAML configuration"
 )
 

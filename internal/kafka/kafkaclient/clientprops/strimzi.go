@@ -2,6 +2,7 @@ package clientprops
 
 import (
 	"net/url"
+	"slices"
 	"strings"
 )
 
@@ -10,7 +11,7 @@ const strimziLoginHandler = "io.strimzi.kafka.oauth.client.JaasClientOauthLoginC
 // The options of Strimzi, without the prefix "oauth.".
 const (
 	// strimziClientPattern has those that ackproxy honours, or that cannot change the token.
-	strimziClientPattern = `token\.endpoint\.uri|client\.(id|secret)|scope|audience|` +
+	strimziClientPattern = `token\.endpoint\.uri|client\.(id|secret|assertion\.(location|type))|scope|audience|` +
 		`access\.token\.(location|is\.jwt)|tokens\.not\.jwt|sasl\.extension\..*|` +
 		`ssl\.(truststore\..*|endpoint\.identification\.algorithm|secure\.random\.implementation)|` +
 		`(fallback\.)?username\.(claim|prefix)|force\.jsonpath\.username\.extraction|` +
@@ -30,8 +31,8 @@ var strimziIdentityOptions = []string{
 }
 
 func (r *reader) readStrimziOAuth() *OAuth {
-	hint := r.orYAML("use oauth.client.id and oauth.client.secret instead, or oauth.access.token.location for a token in a file",
-		oauthYAML)
+	hint := r.orYAML("use oauth.client.id with oauth.client.secret or oauth.client.assertion.location instead, "+
+		"or oauth.access.token.location for a token in a file", oauthYAML)
 	options := r.readOAuthOptions()
 	r.refuseUnknownOptions(options, knownOAuthOption, removeOr+hint)
 	if grant := options["oauth.client.credentials.grant.type"]; grant != "" && grant != "client_credentials" {
@@ -51,6 +52,11 @@ func (r *reader) readStrimziOAuth() *OAuth {
 	o.TokenURL = options["oauth.token.endpoint.uri"]
 	o.ClientID = options["oauth.client.id"]
 	o.ClientSecret = options["oauth.client.secret"]
+	if path := options["oauth.client.assertion.location"]; path != "" && o.ClientSecret == "" { // the secret wins
+		o.AssertionFile = r.resolveStorePath(keyJAAS, path)
+		o.AssertionType = options["oauth.client.assertion.type"]
+		o.AssertionSource = o.Source
+	}
 	o.MayEncodeCredentials = true // since 0.18
 	o.CA = r.readTokenTrustStore(options, "oauth.ssl.")
 	o.CASetting = "the option oauth.ssl.truststore.location of " + keyJAAS
@@ -62,7 +68,8 @@ func (r *reader) readStrimziOAuth() *OAuth {
 	}
 
 	r.requireClientCredentials(o, keyJAAS,
-		"write oauth.token.endpoint.uri, oauth.client.id and oauth.client.secret there; ackproxy reads no OAUTH_ variables")
+		"write oauth.token.endpoint.uri, oauth.client.id, and oauth.client.secret or "+
+			"oauth.client.assertion.location there; ackproxy reads no OAUTH_ variables")
 	return o
 }
 
@@ -73,7 +80,12 @@ func (o *OAuth) OverridingVariable(lookupEnv func(string) (string, bool)) string
 		return ""
 	}
 
-	for _, option := range strimziIdentityOptions {
+	options := strimziIdentityOptions
+	if o.AssertionFile != "" {
+		options = append(slices.Clip(options), "oauth.client.assertion.type")
+	}
+
+	for _, option := range options {
 		for _, name := range []string{strings.ToUpper(strings.ReplaceAll(option, ".", "_")), option} {
 			if value, isSet := lookupEnv(name); isSet && value != o.strimziOptions[option] {
 				return name
