@@ -49,6 +49,8 @@ func Explain(err error, operation, topic string) error {
 	switch {
 	case err == nil:
 		return nil
+	case kafkaclient.IsLoginError(err): // it is not about the topic
+		return kafkaclient.WithoutDialPrefix(err)
 	case errors.Is(err, kerr.TopicAuthorizationFailed):
 		return fmt.Errorf("the user lacks the permission %s on the topic %s: %w", operation, topic, err)
 	case operation == "Write":
