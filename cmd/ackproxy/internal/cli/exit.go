@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/suggest"
+	"github.com/ackproxy/ackproxy/internal/kafka/kafkaclient"
 )
 
 // Exit statuses.
@@ -37,7 +38,12 @@ func (e *ExitError) Error() string {
 func (e *ExitError) Unwrap() error { return e.Err }
 
 // Failed ends a command with StatusNo.
-func Failed(err error) error { return &ExitError{Status: StatusNo, Err: err} }
+func Failed(err error) error {
+	if kafkaclient.IsLoginError(err) {
+		err = kafkaclient.WithoutDialPrefix(err)
+	}
+	return &ExitError{Status: StatusNo, Err: err}
+}
 
 // UsageErrorf ends a command with StatusUsage.
 func UsageErrorf(format string, args ...any) error {

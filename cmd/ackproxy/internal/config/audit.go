@@ -3,6 +3,7 @@ package config
 import (
 	"fmt"
 	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -38,6 +39,16 @@ func (l *loader) addExtraSink() (s audit.Sink, added bool) {
 
 	a.Sinks = append(a.Sinks, *read)
 	return *read, true
+}
+
+var variableReference = regexp.MustCompile(`\$\{[A-Za-z_]\w*\}`)
+
+// warnOfVariableInExtraSink is for values such as a client id, whose text ${NAME} only a server would refuse.
+func (l *loader) warnOfVariableInExtraSink() {
+	if variable := variableReference.FindString(l.config.Audit.ExtraSink); variable != "" && !l.hasProblemUnder(extraSink) {
+		l.warnAt(l.nearestOrigin(extraSink), extraSink, variable+" is not replaced in this setting",
+			"write the value in its place")
+	}
 }
 
 // checkAuditStorage checks the files that the audit log needs. paths has the key of each sink.

@@ -138,6 +138,7 @@ func (l *loader) checkSinks() {
 	}
 
 	l.checkAuditStorage(all, paths)
+	l.warnOfVariableInExtraSink()
 	l.config.Audit.Sinks = slices.DeleteFunc(l.config.Audit.Sinks, func(s audit.Sink) bool {
 		return s.Type == audit.None
 	})

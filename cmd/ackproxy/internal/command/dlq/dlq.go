@@ -355,6 +355,9 @@ func exitErrorWithAdvice(cmd *cobra.Command, err error, resumeHint string) error
 		return cli.Failed(fmt.Errorf("%w (%s lists the topics)", err, suggestDLQCommand(cmd, "inspect")))
 	}
 
+	if kafkaclient.IsLoginError(err) {
+		err = kafkaclient.WithoutDialPrefix(err)
+	}
 	for _, r := range remedies {
 		if errors.Is(err, r.err) {
 			err = fmt.Errorf("%w (%s)", err, r.what)

@@ -46,6 +46,7 @@ The command changes nothing: review its output, and run it as an administrator.
   operator  also views, discards and replays records: dlq
 
 A name that ends with * is a prefix. For several roles, run the command once for each.
+With OAuth, the principal is usually the token's sub, which "ackproxy validate --online" prints.
 
 With allow.everyone.if.no.acl.found=true, the default on Amazon MSK, the first ACL on a resource
 locks all other users out. So add --user-config: the command then connects as the principal, and

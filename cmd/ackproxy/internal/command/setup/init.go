@@ -74,7 +74,7 @@ func runInit(cmd *cobra.Command, names scope) error {
 	if err := names.checkNames(); err != nil {
 		return err
 	}
-	upstream, err := cli.UpstreamOfFlags(cmd)
+	upstream, err := cli.UpstreamOfFlagsOffline(cmd)
 	if err != nil {
 		return err
 	}

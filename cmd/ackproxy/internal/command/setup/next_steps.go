@@ -22,6 +22,9 @@ func printNextSteps(w io.Writer, listen, properties string, cluster kafkaclient.
 		step("If the cluster has ACLs, print the proxy's ACLs for an administrator. A replay needs --role operator:",
 			aclsCommand(properties, cluster, names))
 	}
+	if kafkaclient.UsesOAuth(cluster) {
+		fmt.Fprintln(w, "NAME is usually the token's sub, and not the client id. The next command prints it.")
+	}
 	step("Check the connection, and start the proxy:",
 		suggest.Command("validate", "-c", configFile, "--online"),
 		suggest.Command("run", "-c", configFile))

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -13,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/suggest"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
 	"github.com/ackproxy/ackproxy/internal/kafka/kafkaclient"
 	"github.com/ackproxy/ackproxy/internal/kafka/kafkaclient/clientprops"
@@ -77,6 +79,13 @@ func (o *aclOptions) warnAboutOtherUser(cmd *cobra.Command, user kafkaclient.Clu
 	switch {
 	case user.SASL != nil && user.SASL.Username != "":
 		name = user.SASL.Username
+	case kafkaclient.UsesOAuth(user):
+		cmd.PrintErrf("note: only the brokers know the principal of a token, so check that --user-config belongs to %q. "+
+			"It is usually the token's sub, and not the client id. To print that, run: %s\n", o.principal,
+			suggest.Command(slices.Concat([]string{"validate", "--online"},
+				suggest.Flag("--bootstrap-server", strings.Join(user.Bootstrap, ",")),
+				suggest.Flag("--command-config", o.userProperties))...))
+		return
 	case kafkaclient.HasCredentials(user):
 		cmd.PrintErrf("note: only the brokers know the principal of a certificate or a token, "+
 			"so check that --user-config belongs to %q\n", o.principal)
