@@ -42,7 +42,7 @@ container:
     - name: ackproxy-pod
       mountPath: /etc/ackproxy
       readOnly: true
-    # This mount keeps the service account's token out of the sidecar, which does not need it
+    # This mount keeps the token for the Kubernetes API out of the sidecar, which does not need it
     - name: ackproxy-state
       mountPath: /var/run/secrets/kubernetes.io/serviceaccount
       subPath: no-token
@@ -51,6 +51,9 @@ container:
     - name: ackproxy-{{ $dir }}
       mountPath: /secrets/{{ $dir }}
       readOnly: true
+    {{- end }}
+    {{- if (.Values.kafkaClient).tokenAudience }}
+    - {{ include "inject.identityMount" . }}
     {{- end }}
 volumes:
   - name: ackproxy-state
@@ -66,6 +69,9 @@ volumes:
   {{- range $dir, $secret := include "inject.secrets" . | fromYaml }}
   - name: ackproxy-{{ $dir }}
     secret: {secretName: {{ quote $secret }}, optional: true}
+  {{- end }}
+  {{- with (.Values.kafkaClient).tokenAudience }}
+  - {{ include "inject.identityVolume" . }}
   {{- end }}
 {{- end }}
 

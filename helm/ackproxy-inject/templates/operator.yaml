@@ -3,6 +3,7 @@
 {{- $live := .Values.live | default dict }}
 {{- $audit := .Values.audit | default dict }}
 {{- $secret := ($operator.kafkaClient).secret }}
+{{- $audience := ($operator.kafkaClient).tokenAudience }}
 {{- $others := list (.Values.kafkaClient).secret ($live.kafkaClient).secret $live.secret $audit.secret (.Values.deadLetters).secret }}
 {{- range .Values.envFrom }}{{ $others = append $others (.secretRef).name }}{{ end }}
 {{- if and $secret (has $secret $others) }}
@@ -13,6 +14,7 @@
 {{- end }}
 {{- $ca := include "inject.ca" (dict "ca" $operator.ca "optional" true) | fromJson }}
 {{- $own := merge (deepCopy ($operator.cluster | default dict)) (and $ca (dict "tls" (dict "ca" $ca.path))) }}
+{{- include "inject.checkIdentity" (dict "settings" $own "audience" $audience "at" "operator.kafkaClient") }}
 {{- /* Released values may have a username without a Secret, so only operator.secret turns on its checks. */}}
 {{- if $operator.secret }}
 {{- $own = (include "inject.withSecret" (dict "settings" (dict "cluster" $own) "secret" $operator.secret "dir" "/secrets/operator/" "at" "operator" "cluster" "operator.cluster") | fromJson).cluster }}
@@ -96,8 +98,11 @@ template:
           - name: KUBECTL_ACKPROXY_SECRET
             value: {{ printf "%s/%s" .Release.Namespace $secret | quote }}
     {{- end }}
-    {{- if or $secret $mounts }}
+    {{- if or $secret $mounts $audience }}
         volumeMounts:
+          {{- if $audience }}
+          - {{ include "inject.identityMount" . }}
+          {{- end }}
           {{- if $secret }}
           - {name: kafka-client, mountPath: /secrets/kafka-client, readOnly: true}
           {{- end }}
@@ -108,6 +113,9 @@ template:
           - {name: kafka-ca, mountPath: /secrets/kafka, readOnly: true}
           {{- end }}
     volumes:
+      {{- with $audience }}
+      - {{ include "inject.identityVolume" . }}
+      {{- end }}
       {{- with $secret }}
       - name: kafka-client
         secret: {secretName: {{ quote . }}, optional: true}

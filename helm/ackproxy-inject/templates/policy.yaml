@@ -1,5 +1,7 @@
 {{- include "inject.checkEnabled" . }}
 {{- $sidecar := include "inject.sidecar" . | fromYaml }}
+{{- $ownClients := list (.Values.audit).cluster (and (.Values.deadLetters).enabled .Values.deadLetters.config) }}
+{{- include "inject.checkIdentity" (dict "settings" $ownClients "audience" (.Values.kafkaClient).tokenAudience "at" "kafkaClient") }}
 {{- include "inject.checkOwnResources" . }}
 {{- if include "inject.byLabel" . }}
 {{- $withoutTLS := ".replace('SSL', 'PLAINTEXT').replace('ssl', 'plaintext').replace('Ssl', 'Plaintext')" }}

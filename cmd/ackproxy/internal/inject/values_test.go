@@ -109,6 +109,28 @@ func TestValuesOfAParentChart(t *testing.T) {
 	}
 }
 
+func TestOnlyTheSidecarMountsTheToken(t *testing.T) {
+	const manifest = "kind: Pod\nspec: " + podSpec
+	injected := injectWith(t, manifest, mustRead(t, "testdata/values/identity.yaml")).Manifest
+	spec := childObject(mustMean(t, injected), "spec")
+	contains(t, toJSON(spec["volumes"]),
+		`{"audience":"https://keycloak.example.com/realms/kafka","expirationSeconds":3600,"path":"token"}`)
+	contains(t, toJSON(spec["initContainers"]), `{"mountPath":"/secrets/identity","name":"ackproxy-identity","readOnly":true}`)
+	if application := toJSON(spec["containers"]); strings.Contains(application, "identity") {
+		t.Errorf("got the application %s, want it without the token", application)
+	}
+	if again := injectWith(t, string(injected), "{}").Manifest; strings.Contains(string(again), "identity") {
+		t.Errorf("without the value: got\n%s\nwant no token", again)
+	}
+
+	const sasl = "{cluster: {sasl: {mechanism: OAUTHBEARER, token_file: /secrets/identity/token}}}"
+	for _, values := range []string{"audit: {topic: a, " + sasl[1:], "deadLetters: {enabled: true, config: " + sasl + "}"} {
+		_, err := ReadValues(File{"values.yaml", []byte(values)})
+		contains(t, fmt.Sprint(err), "kafkaClient.tokenAudience: is missing")
+		injectWith(t, manifest, values, "kafkaClient: {tokenAudience: kafka}")
+	}
+}
+
 func TestExcludedNamespace(t *testing.T) {
 	r := injectWith(t, "kind: Pod\nmetadata: {namespace: a}\nspec: "+podSpec, "excludedNamespaces: [a]")
 	contains(t, fmt.Sprint(r.Changed, r.Warnings), "0 [", "excludedNamespaces")
