@@ -10,12 +10,15 @@
 RUNS ?= 100
 
 ##@ Long runs: traffic and rules
-.PHONY: logins plugin-kill withhold rules advice frameworks restart topic-names slow-brokers slow-dns soak
+.PHONY: logins keycloak plugin-kill withhold rules advice frameworks restart topic-names slow-brokers slow-dns soak
 
 logins.needs = root namespaces krb5kdc kadmin.local
 logins: install-clients ## check: log in with Kerberos, and with Amazon MSK's IAM until the first tokens have expired; needs root (17 minutes)
-	go test -tags logins -count 1 -timeout 40m -v -skip TestIAM ./e2e/logins
+	go test -tags logins -count 1 -timeout 40m -v -skip 'TestIAM|TestKeycloak' ./e2e/logins
 	unshare --net go test -tags logins -count 1 -timeout 40m -v -run TestIAM ./e2e/logins
+
+keycloak: ## check: authenticate with a secret and an assertion at a real Keycloak, through rotations and an outage, and count dead letters and audit events (8 minutes)
+	go test -tags logins -count 1 -timeout 40m -v -run TestKeycloak ./e2e/logins
 
 plugin-kill.release = RUNS=30
 plugin-kill: ## check: kill a plugin RUNS times (100) under load, and count lost acknowledgements
@@ -161,7 +164,7 @@ bench-auditor: ## measurement: measure audit verify and audit export with 1 and 
 	go test -v -timeout 120m -run '^$$' -bench Auditor -benchtime 1x ./e2e
 
 ##@ Kubernetes
-.PHONY: k8s-api k8s-pods k8s-plugin k8s-playground
+.PHONY: k8s-api k8s-pods k8s-plugin k8s-oauth k8s-playground
 
 k8s-api.needs = micromamba
 k8s-api: ## check: test the charts on a Kubernetes API server; the first run builds it (10 minutes)
@@ -197,6 +200,14 @@ k8s-plugin: ## check: handle an incident in real pods with "kubectl ackproxy" an
 	unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestPluginInPods ./e2e/k8s/node
 	unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestTeamsInPods ./e2e/k8s/node
 	unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestStrimziInPods ./e2e/k8s/node
+
+k8s-oauth: export CLUSTER_PREBUILT = 1
+k8s-oauth.needs = root namespaces micromamba containerd runc /usr/lib/cni/bridge jq
+k8s-oauth: ## check: follow docs/oauth.md in real pods, with a projected token and a real Keycloak; needs root (6 minutes)
+	e2e/k8s/cluster/build.sh
+	go mod download
+	go test -tags k8s -count 1 -timeout 30m -run 'TestDownloads|TestKeycloakDownload' ./e2e/k8s/node
+	unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestOAuthInPods ./e2e/k8s/node
 
 k8s-playground: ## tool: run the cluster of k8s-pods until Ctrl-C, to try the manual by hand; needs root. Options: KUBERNETES_VERSION=1.34.3 BROKERS=3 SASL=1 CLUSTER_PREBUILT=1
 	e2e/k8s/cluster/build.sh

@@ -57,6 +57,8 @@ type Options struct {
 	Properties string
 	// Classpath has more classes for the brokers.
 	Classpath string
+	// SystemProperty is NAME=VALUE for the brokers' JVM, or empty.
+	SystemProperty string
 }
 
 // Cluster is a running set of brokers. The caller must call Close.
@@ -163,6 +165,9 @@ func (c *Cluster) Bootstrap() string { return strings.Join(c.addrs((*Node).Clien
 
 // RelayedBootstrap returns the advertised addresses of the RELAYED listeners, separated by commas.
 func (c *Cluster) RelayedBootstrap() string { return strings.Join(c.addrs((*Node).Relayed), ",") }
+
+// InternalBootstrap returns the INTERNAL addresses, separated by commas. They need no credentials.
+func (c *Cluster) InternalBootstrap() string { return strings.Join(c.addrs((*Node).internal), ",") }
 
 func (c *Cluster) addrs(of func(*Node) string) []string {
 	var all []string

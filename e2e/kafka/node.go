@@ -102,6 +102,9 @@ func (n *Node) configure(voters string) error {
 
 func (n *Node) java(args ...string) []string {
 	classpath := strings.TrimSuffix(n.jars+"/*:"+n.cluster.Classpath, ":")
+	if property := n.cluster.SystemProperty; property != "" {
+		args = append([]string{"-D" + property}, args...)
+	}
 	return append(append([]string{"-cp", classpath, "-Dlog4j2.configurationFile=" + filepath.Join(n.dir, "log4j2.yaml")}, jvm...), args...)
 }
 

@@ -85,14 +85,7 @@ func (s setup) start(t *testing.T) (c *kafka.Cluster, dir string) {
 	s.writeProperties(t, dir)
 	check(t, os.Symlink(strings.TrimSpace(run(t, "", root+"/.ci/tool", "-n", "helm")), dir+"/bin/helm3"))
 
-	const port = "9{{if eq .ID 1}}0{{else if eq .ID 2}}1{{else}}2{{end}}9"
-	properties := `
-listeners=INTERNAL://127.0.0.1:{{.Internal}},CLIENT://` + nodeIP + `:` + port + `2,CONTROLLER://127.0.0.1:{{.Controller}},TLS://` + nodeIP + `:` + port + `3
-advertised.listeners=INTERNAL://127.0.0.1:{{.Internal}},CLIENT://` + nodeIP + `:` + port + `2,TLS://kafka.example.com:` + port + `3
-authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer
-allow.everyone.if.no.acl.found=true
-ssl.keystore.type=PEM
-ssl.keystore.location=` + dir + "/broker.pem"
+	properties := brokerProperties(dir)
 	if s.sasl {
 		properties += saslProperties
 	}
@@ -111,6 +104,18 @@ ssl.keystore.location=` + dir + "/broker.pem"
 	run(t, billing, "kubectl", "apply", "-f", "-")
 	run(t, "", "kubectl", "rollout", "status", "--timeout", "120s", "deployment/billing")
 	return c, dir
+}
+
+// brokerProperties has the listeners of beforeRecipe. dir has the certificate.
+func brokerProperties(dir string) string {
+	const port = "9{{if eq .ID 1}}0{{else if eq .ID 2}}1{{else}}2{{end}}9"
+	return `
+listeners=INTERNAL://127.0.0.1:{{.Internal}},CLIENT://` + nodeIP + `:` + port + `2,CONTROLLER://127.0.0.1:{{.Controller}},TLS://` + nodeIP + `:` + port + `3
+advertised.listeners=INTERNAL://127.0.0.1:{{.Internal}},CLIENT://` + nodeIP + `:` + port + `2,TLS://kafka.example.com:` + port + `3
+authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer
+allow.everyone.if.no.acl.found=true
+ssl.keystore.type=PEM
+ssl.keystore.location=` + dir + "/broker.pem"
 }
 
 var roles = []string{"proxy", "reader", "operator"}
