@@ -95,6 +95,13 @@ func TestUnknownMechanism(t *testing.T) {
 	}
 }
 
+func TestMissingMechanismIsTheOnlyMistake(t *testing.T) {
+	_, m := settings.Read[SASL]([]byte(`{azure_scope: s}`))
+	if len(m.All) != 1 || m.All[0].Key != "mechanism" {
+		t.Errorf("got %v, want only the missing mechanism", m.Err())
+	}
+}
+
 func TestTokenLifetimes(t *testing.T) {
 	var issued atomic.Int32
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
