@@ -93,8 +93,8 @@ func beforeOAuthGuide(t *testing.T, provider *keycloak.Server) (c *kafka.Cluster
 
 	run(t, "", "mount", "--bind", dir+"/hosts", "/etc/hosts") // ends with the test's mount namespace
 	t.Setenv("PATH", dir+"/bin:"+os.Getenv("PATH"))
-	check(t, kafka.InstallTools(t.Context(), dir+"/bin"))
 	run(t, "", "env", "CGO_ENABLED=0", "go", "build", "-trimpath", "-ldflags", "-s -w", "-o", dir+"/bin/", root+"/cmd/ackproxy")
+	check(t, kafka.InstallTools(t.Context(), dir+"/bin"))
 	script(t, dir, "kubectl create serviceaccount billing\nkubectl create configmap billing-ca --from-file ca.crt\n"+
 		"kubectl create secret generic billing --from-literal PASSWORD="+kafka.Password("billing"))
 
