@@ -86,7 +86,8 @@ func Start(ctx context.Context, o Options) (*Server, error) {
 		return nil, err
 	}
 
-	realm := Object{"realm": "kafka", "enabled": true, "sslRequired": "none", "accessTokenLifespan": o.TokenLifetime.Seconds()}
+	realm := Object{"realm": "kafka", "enabled": true, "sslRequired": "none",
+		"accessTokenLifespan": o.TokenLifetime.Seconds()}
 	if err := s.post(ctx, "", realm); err != nil {
 		return nil, errors.Join(err, s.process.Kill())
 	}
@@ -168,7 +169,8 @@ func (s *Server) WithOAuthListener(o kafka.Options, listener string) kafka.Optio
 	prefix := "\nlistener.name." + listener + "."
 	o.SystemProperty = "org.apache.kafka.sasl.oauthbearer.allowed.urls=" + keys
 	o.Properties += prefix + "oauthbearer.sasl.jaas.config=" + oauthPackage + "OAuthBearerLoginModule required;" +
-		prefix + "oauthbearer.sasl.server.callback.handler.class=" + oauthPackage + "OAuthBearerValidatorCallbackHandler" +
+		prefix + "oauthbearer.sasl.server.callback.handler.class=" +
+		oauthPackage + "OAuthBearerValidatorCallbackHandler" +
 		prefix + "connections.max.reauth.ms=3600000" + // a session ends with its token
 		"\nsasl.oauthbearer.jwks.endpoint.url=" + keys +
 		"\nsasl.oauthbearer.expected.issuer=" + s.Realm() +
@@ -177,7 +179,8 @@ func (s *Server) WithOAuthListener(o kafka.Options, listener string) kafka.Optio
 }
 
 func (s *Server) adminToken(ctx context.Context) (string, error) {
-	form := url.Values{"grant_type": {"password"}, "client_id": {"admin-cli"}, "username": {AdminUser}, "password": {AdminPassword}}
+	form := url.Values{"grant_type": {"password"}, "client_id": {"admin-cli"},
+		"username": {AdminUser}, "password": {AdminPassword}}
 	body, err := send(ctx, s.URL+"/realms/master/protocol/openid-connect/token",
 		http.Header{"Content-Type": {"application/x-www-form-urlencoded"}}, []byte(form.Encode()))
 	if err != nil {

@@ -118,7 +118,8 @@ func (p *Provider) serve(w http.ResponseWriter, q *http.Request) {
 	problem := problemOf(q.FormValue("client_assertion"), Issuer)
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.requests = append(p.requests, Request{Path: q.URL.Path, Authorization: q.Header.Get("Authorization"), Form: q.PostForm})
+	p.requests = append(p.requests,
+		Request{Path: q.URL.Path, Authorization: q.Header.Get("Authorization"), Form: q.PostForm})
 
 	response := map[string]string{"error": "invalid_client", "error_description": problem}
 	if problem != "" {
@@ -157,7 +158,8 @@ func EnableOAuth(broker *kfake.Cluster) {
 	const refusal = `{"status":"invalid_token"}`
 	broker.ControlKey(kmsg.SASLHandshake.Int16(), func(q kmsg.Request) (kmsg.Response, error, bool) {
 		broker.KeepControl()
-		return &kmsg.SASLHandshakeResponse{Version: q.GetVersion(), SupportedMechanisms: []string{"OAUTHBEARER"}}, nil, true
+		mechanisms := []string{"OAUTHBEARER"}
+		return &kmsg.SASLHandshakeResponse{Version: q.GetVersion(), SupportedMechanisms: mechanisms}, nil, true
 	})
 
 	broker.ControlKey(kmsg.SASLAuthenticate.Int16(), func(q kmsg.Request) (kmsg.Response, error, bool) {

@@ -45,7 +45,8 @@ var variableReference = regexp.MustCompile(`\$\{[A-Za-z_]\w*\}`)
 
 // warnOfVariableInExtraSink is for values such as a client id, whose text ${NAME} only a server would refuse.
 func (l *loader) warnOfVariableInExtraSink() {
-	if variable := variableReference.FindString(l.config.Audit.ExtraSink); variable != "" && !l.hasProblemUnder(extraSink) {
+	variable := variableReference.FindString(l.config.Audit.ExtraSink)
+	if variable != "" && !l.hasProblemUnder(extraSink) {
 		l.warnAt(l.nearestOrigin(extraSink), extraSink, variable+" is not replaced in this setting",
 			"write the value in its place")
 	}

@@ -80,7 +80,8 @@ func (o *aclOptions) warnAboutOtherUser(cmd *cobra.Command, user kafkaclient.Clu
 	case user.SASL != nil && user.SASL.Username != "":
 		name = user.SASL.Username
 	case kafkaclient.UsesOAuth(user):
-		cmd.PrintErrf("note: only the brokers know the principal of a token, so check that --user-config belongs to %q. "+
+		cmd.PrintErrf("note: only the brokers know the principal of a token, "+
+			"so check that --user-config belongs to %q. "+
 			"It is usually the token's sub, and not the client id. To print that, run: %s\n", o.principal,
 			suggest.Command(slices.Concat([]string{"validate", "--online"},
 				suggest.Flag("--bootstrap-server", strings.Join(user.Bootstrap, ",")),
