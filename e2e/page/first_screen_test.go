@@ -230,8 +230,9 @@ func TestTenGroupsInTrouble(t *testing.T) {
 	t.Run("only an active pause comes before a loss", func(t *testing.T) {
 		const script = `Promise.all([import('/panels.js'), import('/groups.js')]).then(([{ notes }, { showGroups }]) => {
 			notes([{ kind: 'limited', reason: 'easing', text: 'ended', until: 1 }, { kind: 'limited', reason: 'easing', text: 'slow' },
-				{ kind: 'failing', text: 'fails' }, { kind: 'lost', text: 'loss', until: 1 }, { kind: 'limited', text: 'pause' },
-				{ kind: 'deliveries_limited', text: 'pause', pauses: true }], 2, 0, {}, {});
+				{ kind: 'failing', text: 'fails' }, { kind: 'lost', text: 'loss', until: 1 }, { kind: 'limited',
+					text: 'pause', limit_id: 1 },
+				{ kind: 'deliveries_limited', text: 'other words', pauses: true, limit_id: 1 }], 2, 0, {}, {});
 			showGroups({ total: 2, matching: 2, rows: [{ group: 'a', limit: 'paused', paused: true, lost: true },
 				{ group: 'b', limit: 'capped', lost: true }] }, [], 'a');
 			return [...document.querySelectorAll('#notes [data-f=plain], #groups small span')].map(node => node.textContent).filter(Boolean).join();

@@ -248,7 +248,8 @@ func (b *backlog) newUnfetchedTopicFinding(v *ledger.View) Finding {
 	f.span.From = b.lastDeliveryTime(v)
 
 	if b.loneOffsets[ledger.LoneUnread] == waiting {
-		f.Text += english.OneOrMany(waiting, " It may be a transaction marker.", " They may be transaction markers.")
+		f.Details = []string{english.OneOrMany(waiting, "It may be a transaction marker.",
+			"They may be transaction markers.")}
 		f.Advice = "Only reading the topic can tell a marker from a record. That takes Read on the topic."
 	}
 	return f

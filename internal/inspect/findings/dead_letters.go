@@ -47,7 +47,7 @@ func findDeadLettersWithoutPayload(v *ledger.View) (found []Finding) {
 			english.OneOrMany(total.Records, "has", "have"))
 		f.topicID = t.ID
 		f.addEvidence("The reason for the latest: %s.", quoteIfUnprintable(t.NoPayloadExample.Reason))
-		f.Text += describeDiscardedOrReplayedLosses(v, t)
+		f.Details = describeDiscardedOrReplayedLosses(v, t)
 		f.Advice = replayAdvice(v)
 		f.Example = total.Latest.Partition.Record(total.Latest.Offset)
 		found = append(found, f.withCause(CauseNoPayload, total.Records))

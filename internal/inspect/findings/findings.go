@@ -15,6 +15,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
 	"github.com/ackproxy/ackproxy/internal/util/english"
 	"github.com/ackproxy/ackproxy/internal/util/micros"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
 // Analyzer makes reports from the events in its ledger. Only one goroutine may use it at a time.
@@ -107,12 +108,14 @@ func (a *Analyzer) Snapshot(facts ledger.ExternalFacts) *Report {
 	return report
 }
 
-// sortAndLinkFindings sorts findings, sets the fields about their times, and links each effect to its likely cause.
+// sortAndLinkFindings sorts findings, completes their texts and times, and links each effect to its likely cause.
 func sortAndLinkFindings(all []Finding, now micros.Time) []Finding {
 	slices.SortStableFunc(all, compareFindings)
 	effects := slices.Index(Kinds, Behind)
 	for i := range all {
 		f := &all[i]
+		f.Lead = f.Text
+		f.Text = joinSentences(f.Lead, joinSentences(f.Details...))
 		f.Since = ledger.TimeOf(f.span.From)
 		f.Ongoing = f.span.Ongoing
 		if !f.Ongoing {
@@ -135,12 +138,37 @@ func sortAndLinkFindings(all []Finding, now micros.Time) []Finding {
 	return append([]Finding{}, all...)
 }
 
-// compareFindings orders by kind, and puts the larger first.
+// causeOrder breaks ties between findings of one kind and size.
+var causeOrder = []ledger.Cause{
+	event.ReasonQuota, event.ReasonEasing, event.ReasonHoldsRecords, event.ReasonPolicyDown, event.ReasonPolicyFailed,
+	event.ReasonRule, event.ReasonNotRejoined,
+	CauseThrottled, CauseDeadLetterTopic, CauseNoLeader, CauseStateTopic, CauseAcksFail, CauseRefused,
+	CauseBelowMinISR, CauseUnreachable,
+}
+
+func (f *Finding) causeRank() int {
+	return slices.IndexFunc(causeOrder, func(c ledger.Cause) bool {
+		_, has := f.Causes[c]
+		return has
+	})
+}
+
+// compareFindings orders by kind, and puts the larger first. The first finding leads its group, so the wording decides
+// only between findings that are alike in all else.
 func compareFindings(a, b Finding) int {
 	return cmp.Or(
 		cmp.Compare(slices.Index(Kinds, a.Kind), slices.Index(Kinds, b.Kind)),
 		cmp.Compare(b.Records, a.Records),
 		strings.Compare(a.Group, b.Group),
+		cmp.Compare(a.causeRank(), b.causeRank()),
+		strings.Compare(a.LimitedBy, b.LimitedBy),
+		strings.Compare(a.Topic, b.Topic),
+		cmp.Compare(*cmp.Or(a.Partition, new(int32)), *cmp.Or(b.Partition, new(int32))),
+		cmp.Compare(*cmp.Or(a.Offset, new(int64)), *cmp.Or(b.Offset, new(int64))),
+		cmp.Compare(a.Basis, b.Basis),
+		strings.Compare(a.ClientID, b.ClientID),
+		strings.Compare(a.Proxy, b.Proxy),
+		cmp.Compare(a.span.From, b.span.From),
 		strings.Compare(a.Text, b.Text),
 	)
 }
@@ -177,4 +205,9 @@ func (f *Finding) addEvidence(format string, args ...any) {
 	f.Evidence = append(f.Evidence, fmt.Sprintf(format, args...))
 }
 
-func (f *Finding) appendAdvice(text string) { f.Advice = strings.TrimSpace(f.Advice + " " + text) }
+func (f *Finding) appendAdvice(text string) {
+	f.Advice = joinSentences(f.Advice, text)
+	if f.Remedy != nil {
+		f.AdviceBesideRemedy = joinSentences(f.AdviceBesideRemedy, text)
+	}
+}

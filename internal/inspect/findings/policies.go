@@ -53,7 +53,7 @@ func policyNotes(
 		if c.Action == "failed" {
 			text += ", so its on_failure applied. With respond or close, ackproxy then pauses the deliveries. The proxy's log says why"
 		}
-		notes = append(notes, text+"."+formatRuleNote(noteOf(c.Policy, c.Rule)))
+		notes = append(notes, joinSentences(text+".", formatRuleNote(noteOf(c.Policy, c.Rule))))
 	}
 
 	return notes

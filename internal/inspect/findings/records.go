@@ -12,7 +12,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/util/micros"
 )
 
-// causeTexts explains each cause.
+// causeTexts explains each cause but CausePolicy, whose text names the policy.
 var causeTexts = map[ledger.Cause]string{
 	ledger.CauseLateAck:          "the member finished after the lock had expired",
 	ledger.CauseLockExpired:      "the lock expired without an acknowledgement",
@@ -23,15 +23,28 @@ var causeTexts = map[ledger.Cause]string{
 	ledger.CauseLeaderChanged:    "the partition got a new leader",
 	ledger.CauseAckRefused:       "the broker refused an acknowledgement that came in time",
 	ledger.CauseAckUnanswered:    "the acknowledgement had no response, or no commit",
-	ledger.CausePolicy:           "a policy withheld or delayed the acknowledgement, or made it a Release",
-	ledger.CauseReplayed:         "settled before, so the group was reset or the broker had not kept that",
-	ledger.CauseEndNotLogged:     "no audit event ends the delivery: the pod was killed, or the log ends first",
-	ledger.CauseRejected:         "rejected",
-	ledger.CauseDeliveryLimit:    "archived by the broker at the delivery limit",
-	ledger.CauseDeadLetterLost:   "the dead letter was lost from the spool",
-	ledger.CauseAcceptedLate:     "archived at the delivery limit, although a member had finished the work and accepted late",
-	ledger.CauseTopicDeleted:     "not settled when the topic was deleted",
-	ledger.CauseSkipped:          "acknowledged as a gap, although there was a record",
+
+	ledger.CauseReplayed:       "settled before, so the group was reset or the broker had not kept that",
+	ledger.CauseEndNotLogged:   "no audit event ends the delivery: the pod was killed, or the log ends first",
+	ledger.CauseRejected:       "rejected",
+	ledger.CauseDeliveryLimit:  "archived by the broker at the delivery limit",
+	ledger.CauseDeadLetterLost: "the dead letter was lost from the spool",
+	ledger.CauseAcceptedLate: "archived at the delivery limit, although a member had finished the work and " +
+		"accepted late",
+	ledger.CauseTopicDeleted: "not settled when the topic was deleted",
+	ledger.CauseSkipped:      "acknowledged as a gap, although there was a record",
+}
+
+func describeCause(t *ledger.Topic, cause ledger.Cause) string {
+	if cause != ledger.CausePolicy {
+		return causeTexts[cause]
+	}
+
+	who := "a policy"
+	if names := formatAckBlockingPolicies(t); names != "" {
+		who = "the policy " + names
+	}
+	return who + " withheld or delayed the acknowledgement, or made it a Release"
 }
 
 // findLostOrRepeatedRecords returns a finding for each topic with records that are Lost, or Repeated.
@@ -98,10 +111,7 @@ func newLostOrRepeatedFinding(
 		return cmp.Or(cmp.Compare(f.Causes[b], f.Causes[a]), strings.Compare(string(a), string(b)))
 	})
 	for _, cause := range largestFirst {
-		text := causeTexts[cause]
-		if who := formatAckBlockingPolicies(t); who != "" {
-			text = strings.Replace(text, "a policy", "the policy "+who, 1)
-		}
+		text := describeCause(t, cause)
 		f.addEvidence("%s: %s (held by %s).",
 			english.GroupedCount(f.Causes[cause], "record"), text, formatTopHolders(v, causes[cause]))
 		if latest := byCause[cause].Latest; f.Example == nil && cause != ledger.CauseSessionClosed {
@@ -134,7 +144,7 @@ func newLostOrRepeatedFinding(
 
 	f.Text = fmt.Sprintf("%s will not be redelivered, and %s no dead letter from ackproxy.",
 		records, english.OneOrMany(all.Records, "has", "have"))
-	f.Text += describeDiscardedOrReplayedLosses(v, t)
+	f.Details = describeDiscardedOrReplayedLosses(v, t)
 	f.Advice = replayAdvice(v) + " The broker's own dead-letter queue may also have them."
 
 	if f.Causes[ledger.CauseDeliveryLimit]+f.Causes[ledger.CauseAcceptedLate]+f.Causes[ledger.CauseEndNotLogged] > 0 {
@@ -169,21 +179,21 @@ func newLostOrRepeatedFinding(
 }
 
 // describeDiscardedOrReplayedLosses keeps the next operator from repeating a recovery that does not end the finding.
-func describeDiscardedOrReplayedLosses(v *ledger.View, t *ledger.Topic) (text string) {
+func describeDiscardedOrReplayedLosses(v *ledger.View, t *ledger.Topic) (sentences []string) {
 	if !v.KnowsReplays() {
-		return ""
+		return nil
 	}
 
 	discarded, elsewhere := v.HandledLosses(t)
 	if discarded > 0 {
-		text += fmt.Sprintf(" %s %s discarded on purpose.",
-			english.GroupedCount(discarded, "lost record"), english.OneOrMany(discarded, "was", "were"))
+		sentences = append(sentences, fmt.Sprintf("%s %s discarded on purpose.",
+			english.GroupedCount(discarded, "lost record"), english.OneOrMany(discarded, "was", "were")))
 	}
 	if elsewhere > 0 {
-		text += fmt.Sprintf(" %s %s already replayed to another topic.",
-			english.GroupedCount(elsewhere, "lost record"), english.OneOrMany(elsewhere, "was", "were"))
+		sentences = append(sentences, fmt.Sprintf("%s %s already replayed to another topic.",
+			english.GroupedCount(elsewhere, "lost record"), english.OneOrMany(elsewhere, "was", "were")))
 	}
-	return text
+	return sentences
 }
 
 func replayAdvice(v *ledger.View) string {

@@ -110,11 +110,19 @@ type Report struct {
 type Finding struct {
 	Kind     Kind     `json:"kind"`
 	Group    string   `json:"group"` // empty for a gap in the log that may concern several
-	Text     string   `json:"text"`  // one sentence
+	Text     string   `json:"text"`  // Lead and Details
 	Basis    Basis    `json:"basis"`
 	Evidence []string `json:"evidence,omitempty"` // sentences
 	Advice   string   `json:"advice,omitempty"`
 	Rule     string   `json:"rule,omitempty"` // the rule in the advice, as one line of YAML
+	// Lead is the first sentence of Text, and Details has the others. A rule writes its first sentence into Text, and
+	// Snapshot completes both.
+	Lead    string   `json:"-"`
+	Details []string `json:"-"`
+	// AdviceBesideRemedy is Advice without the effect of Remedy. It is set only with Remedy.
+	AdviceBesideRemedy string `json:"-"`
+	// LimitID is the ID of the FetchLimit that a Limited finding is about.
+	LimitID int `json:"-"`
 	// for Limited: the part of the evidence and the advice that even a summary needs
 	Urgent string  `json:"-"`
 	Remedy *Remedy `json:"remedy,omitempty"`
@@ -140,7 +148,9 @@ type Finding struct {
 	Records   int64     `json:"records,omitempty"` // for Blocked, the records that wait, if the broker has said so
 
 	// Or names the other suspect, if a pod was alone on a partition: that partition for Outlier, and else the pod.
-	Or      string         `json:"or,omitempty"`
+	Or string `json:"or,omitempty"`
+	// ShortOr is Or without the name of a lone proxy.
+	ShortOr string         `json:"-"`
 	Example *ledger.Record `json:"example,omitempty"` // a record whose history shows the problem
 	// for Repeated, Lost, Unseen, Broker, Slow, Behind and Limited, in records
 	Causes map[ledger.Cause]int64 `json:"causes,omitempty"`
@@ -219,8 +229,8 @@ type Topic struct {
 	// PartitionsWithoutLag counts the partitions whose records are not in Lag, because the group has acknowledged
 	// nothing there.
 	PartitionsWithoutLag int `json:"partitions_without_lag,omitempty"`
-	// Remark is the end of the reason of Succeeds that the notes of the report have, too.
-	Remark string `json:"-"`
+	// ShortReasons is Reasons without the remarks that the notes of the report have, too.
+	ShortReasons map[Question]string `json:"-"`
 	// OldestWaitingMs is the age of the oldest record of the lag, at least.
 	OldestWaitingMs int64 `json:"oldest_waiting_ms,omitempty"`
 	LagTrend        Trend `json:"lag_trend,omitempty"`

@@ -3,6 +3,7 @@ package findings
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
 	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
@@ -221,7 +222,7 @@ func collectReportNotes(v *ledger.View) []string {
 	}
 
 	if outage != nil {
-		notes = append(notes, describeOutage(outage))
+		notes = append(notes, strings.Join(describeOutage(outage), " "))
 	}
 
 	notes = append(notes, unconfirmedGapNotes(v)...)

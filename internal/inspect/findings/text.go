@@ -139,3 +139,8 @@ func formatTimeOmittingToday(at, now time.Time) string {
 
 // formatTimeOfDay returns a time as the timeline shows it.
 func formatTimeOfDay(at micros.Time) string { return at.Std().Format(time.TimeOnly) }
+
+// joinSentences leaves out the empty ones.
+func joinSentences(sentences ...string) string {
+	return strings.Join(slices.DeleteFunc(slices.Clone(sentences), func(s string) bool { return s == "" }), " ")
+}

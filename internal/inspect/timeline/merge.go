@@ -222,8 +222,8 @@ func mergeRows(rows []Row) Row {
 		label := r.Label
 		if of := r.subjects[0]; of.Topic != "" && of.Topic == first.Topic && of.Partition != first.Partition {
 			label = fmt.Sprint(of.Partition)
-		} else if r.By == ByPartition {
-			label, _, _ = strings.Cut(label, " (broker")
+		} else if of.Topic != "" {
+			label = fmt.Sprint(r.topicName, "/", of.Partition)
 		}
 		labels = append(labels, label)
 	}

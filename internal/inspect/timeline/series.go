@@ -29,9 +29,11 @@ type Row struct {
 	Label  string   `json:"label,omitempty"`
 	Values []*int64 `json:"values"` // nil where nothing was recorded
 
-	measure  *Measure
-	events   int64
-	subjects []Subject
+	measure    *Measure
+	events     int64
+	subjects   []Subject
+	topicName  string // for a row by partition
+	shortLabel string // Label without the name of the proxy, if the client id is in it
 }
 
 // Series returns the rows of a Recorder from Columns. topics has the names of the topics to show, by their ids.
@@ -54,12 +56,14 @@ func (r *Recorder) Series(topics map[string]string) *Series {
 	for _, k := range keys {
 		of := k.Of.Value()
 		one := Row{
-			Name:     k.Measure.name,
-			Detail:   k.Detail,
-			By:       of.By,
-			Label:    label(of),
-			measure:  k.Measure,
-			subjects: []Subject{of},
+			Name:       k.Measure.name,
+			Detail:     k.Detail,
+			By:         of.By,
+			Label:      label(of, true),
+			shortLabel: label(of, false),
+			topicName:  topics[of.Topic],
+			measure:    k.Measure,
+			subjects:   []Subject{of},
 		}
 
 		one.Values, one.events = r.columnValues(k, len(s.Columns))
@@ -114,7 +118,7 @@ func valueOrZero(n *int64) int64 {
 }
 
 // newSubjectLabeller returns a function that names a subject with no more words than tell it from the others.
-func newSubjectLabeller(keys []Key, topics map[string]string) func(Subject) string {
+func newSubjectLabeller(keys []Key, topics map[string]string) func(s Subject, namesProxy bool) string {
 	clients := map[string]bool{}
 	hosts := map[[2]string]string{}
 	severalHosts := map[[2]string]bool{}
@@ -129,7 +133,7 @@ func newSubjectLabeller(keys []Key, topics map[string]string) func(Subject) stri
 	}
 
 	delete(clients, "")
-	return func(s Subject) string {
+	return func(s Subject, namesProxy bool) string {
 		switch {
 		case s.Topic != "" && s.Broker >= 0:
 			return fmt.Sprintf("%s/%d (broker %d)", topics[s.Topic], s.Partition, s.Broker)
@@ -141,13 +145,26 @@ func newSubjectLabeller(keys []Key, topics map[string]string) func(Subject) stri
 
 		label := cmp.Or(s.Proxy, s.By)
 		if len(clients) > 1 && s.ClientID != "" {
-			label = s.ClientID + " on " + label
+			label = s.ClientID
+			if namesProxy {
+				label += " on " + cmp.Or(s.Proxy, s.By)
+			}
 		}
 		if severalHosts[[2]string{s.Proxy, s.ClientID}] {
 			label += " at " + s.Host
 		}
 		return label
 	}
+}
+
+// WithoutProxyNames returns a copy for a log with only one proxy, whose name need not follow each client id.
+func (s *Series) WithoutProxyNames() *Series {
+	short := *s
+	short.Rows = slices.Clone(s.Rows)
+	for i := range short.Rows {
+		short.Rows[i].Label = short.Rows[i].shortLabel
+	}
+	return &short
 }
 
 // Is reports whether the row has a measure.

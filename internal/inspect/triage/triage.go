@@ -37,17 +37,19 @@ var statesByUrgency = []State{Ongoing, Unknown, Ended, Steady, NotChecked, OK}
 // Group is the row of a group. Kind, Cause and Text come from its leading finding. So is Since, unless the trouble has
 // ended: then Since and Until span all of it.
 type Group struct {
-	Group    string            `json:"group"`
-	State    State             `json:"state"`
-	Kind     findings.Kind     `json:"kind,omitempty"`
-	Cause    string            `json:"cause,omitempty"` // a few words, with names that clients have chosen
-	Text     string            `json:"text,omitempty"`
-	Also     []findings.Kind   `json:"also,omitempty"` // the kinds of its other findings in that state
-	Since    time.Time         `json:"since,omitzero"`
-	Until    time.Time         `json:"until,omitzero"`
-	Records  int64             `json:"records"` // the maximum of these findings, since they may count the same records
-	Timeline findings.Timeline `json:"timeline"`
-	Series   *timeline.Series  `json:"series,omitempty"` // for the caller to set
+	Group string        `json:"group"`
+	State State         `json:"state"`
+	Kind  findings.Kind `json:"kind,omitempty"`
+	Cause string        `json:"cause,omitempty"` // a few words, with names that clients have chosen
+	// CauseCode is the key of the largest of the finding's causes, if it has any.
+	CauseCode ledger.Cause      `json:"cause_code,omitempty"`
+	Text      string            `json:"text,omitempty"`
+	Also      []findings.Kind   `json:"also,omitempty"` // the kinds of its other findings in that state
+	Since     time.Time         `json:"since,omitzero"`
+	Until     time.Time         `json:"until,omitzero"`
+	Records   int64             `json:"records"` // the maximum of these findings, since they may count the same records
+	Timeline  findings.Timeline `json:"timeline"`
+	Series    *timeline.Series  `json:"series,omitempty"` // for the caller to set
 
 	// Underlying is the trouble that a leading pause or limit would hide.
 	Underlying *Underlying `json:"underlying,omitempty"`
@@ -64,11 +66,12 @@ type Group struct {
 
 // Underlying is a finding that goes on beside a limit, or went on until shortly before it.
 type Underlying struct {
-	Kind    findings.Kind `json:"kind"`
-	Cause   string        `json:"cause,omitempty"`
-	Text    string        `json:"text"`
-	Ongoing bool          `json:"ongoing"`
-	Finding int           `json:"-"` // an index into the report's findings
+	Kind      findings.Kind `json:"kind"`
+	Cause     string        `json:"cause,omitempty"`
+	CauseCode ledger.Cause  `json:"cause_code,omitempty"`
+	Text      string        `json:"text"`
+	Ongoing   bool          `json:"ongoing"`
+	Finding   int           `json:"-"` // an index into the report's findings
 }
 
 // LongWait describes the topic of a group whose oldest record has waited longest.
@@ -182,6 +185,7 @@ func (g *Group) setStateFromMostUrgentFinding(r *findings.Report) {
 	g.State = state(g.Findings[0])
 	g.Kind = lead.Kind
 	g.Cause = describeCause(lead)
+	g.CauseCode = LargestCause(lead)
 	g.Text = lead.Text
 	g.Since = lead.Since
 
@@ -228,11 +232,12 @@ func (g *Group) setProblemUnderlyingFetchLimit(r *findings.Report) {
 		isTrouble := f.Kind != findings.Limited && f.Kind != findings.LogIncomplete && g.classifyFinding(f, r) != Steady
 		if isTrouble && (f.Ongoing || began.Sub(f.Until) < shortlyBefore) {
 			g.Underlying = &Underlying{
-				Kind:    f.Kind,
-				Cause:   describeCause(f),
-				Text:    f.Text,
-				Ongoing: f.Ongoing,
-				Finding: i,
+				Kind:      f.Kind,
+				Cause:     describeCause(f),
+				CauseCode: LargestCause(f),
+				Text:      f.Text,
+				Ongoing:   f.Ongoing,
+				Finding:   i,
 			}
 			return
 		}
@@ -285,18 +290,34 @@ func (g *Group) beganInPeriod(f *findings.Finding, r *findings.Report) bool {
 // describeCause returns what tells a finding from others of its kind.
 func describeCause(f *findings.Finding) string {
 	if f.Or != "" {
-		return describeMainSuspect(f) + " or " + f.Or
+		return describeMainSuspect(f, true) + " or " + f.Or
 	}
-	return describeMainSuspect(f)
+	return describeMainSuspect(f, true)
 }
 
-func describeMainSuspect(f *findings.Finding) string {
+// ShortCause is like Group.Cause, without the name of a lone proxy.
+func ShortCause(f *findings.Finding, hasLoneProxy bool) string {
+	if f.Or != "" {
+		return describeMainSuspect(f, !hasLoneProxy) + " or " + f.ShortOr
+	}
+	return describeMainSuspect(f, !hasLoneProxy)
+}
+
+// LargestCause returns the cause with the most records, or "" if the finding has none.
+func LargestCause(f *findings.Finding) ledger.Cause {
+	if len(f.Causes) == 0 {
+		return ""
+	}
+	causes := slices.Sorted(maps.Keys(f.Causes))
+	return slices.MaxFunc(causes, func(a, b ledger.Cause) int { return cmp.Compare(f.Causes[a], f.Causes[b]) })
+}
+
+func describeMainSuspect(f *findings.Finding, namesProxy bool) string {
 	switch {
 	case f.Error != "":
 		return f.Error
 	case len(f.Causes) > 0:
-		causes := slices.Sorted(maps.Keys(f.Causes))
-		largest := slices.MaxFunc(causes, func(a, b ledger.Cause) int { return cmp.Compare(f.Causes[a], f.Causes[b]) })
+		largest := LargestCause(f)
 		words := strings.ReplaceAll(string(largest), "_", " ")
 		if largest == findings.CauseHotPartition {
 			return fmt.Sprint(words, " ", *f.Partition)
@@ -304,6 +325,8 @@ func describeMainSuspect(f *findings.Finding) string {
 		return strings.TrimSpace(words + " " + f.LimitedBy)
 	case f.Kind == findings.Blocked, f.Kind == findings.Poison:
 		return f.Example.String()
+	case f.Proxy != "" && f.ClientID != "" && !namesProxy:
+		return f.ClientID
 	case f.Proxy != "" && f.ClientID != "":
 		return f.ClientID + " on " + f.Proxy
 	case f.Partition != nil:

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -38,15 +39,25 @@ func (in *LogInput) QueryProxy(cmd *cobra.Command) error {
 	return ReadFailed(err)
 }
 
-// DescribeScope returns a line that says what is read of a running proxy, and which command sees more. period ends the
-// sentence about files. The line is empty for other logs.
-func (in LogInput) DescribeScope(cmd *cobra.Command, period string) string {
+// Scope says what is read of a running proxy.
+type Scope struct {
+	Sentence string
+	Command  string // it sees more, and completes the sentence; may be empty
+}
+
+// String returns the scope as one line.
+func (s Scope) String() string { return strings.TrimSpace(s.Sentence + " " + s.Command) }
+
+// DescribeScope says what is read of a running proxy. period ends the sentence about files. The scope is empty for
+// other
+// logs.
+func (in LogInput) DescribeScope(cmd *cobra.Command, period string) Scope {
 	r := in.Running
 	if r == nil {
-		return ""
+		return Scope{}
 	}
 	if r.Files != nil {
-		return fmt.Sprintf("Read the proxy's files %s*%s.", term.Visible(r.Files[0]), period)
+		return Scope{Sentence: fmt.Sprintf("Read the proxy's files %s*%s.", term.Visible(r.Files[0]), period)}
 	}
 
 	seen := "Read only the proxy's memory, which has " +
@@ -68,12 +79,18 @@ func (in LogInput) DescribeScope(cmd *cobra.Command, period string) string {
 	words := slices.Concat([]string{cmd.Name()}, cmd.Flags().Args(), GivenFlags(cmd, flags...))
 	switch {
 	case len(r.Sinks.Topics) > 0:
-		return seen + ". For more history, run: " + suggest.Command(append(words, "--from", r.Sinks.Topics[0])...)
+		return Scope{
+			Sentence: seen + ". For more history, run:",
+			Command:  suggest.Command(append(words, "--from", r.Sinks.Topics[0])...),
+		}
 	case len(r.Sinks.Files) > 0:
-		return seen + ". For more history, run this where its files can be read: " +
-			suggest.Command(append(words, r.Sinks.Files[0])...) + "*"
+		return Scope{
+			Sentence: seen + ". For more history, run this where its files can be read:",
+			Command:  suggest.Command(append(words, r.Sinks.Files[0])...) + "*",
+		}
 	}
-
-	return seen + ". For more history, name its audit files or its saved output: " +
-		suggest.Command(append(words, "FILE")...)
+	return Scope{
+		Sentence: seen + ". For more history, name its audit files or its saved output:",
+		Command:  suggest.Command(append(words, "FILE")...),
+	}
 }

@@ -79,3 +79,20 @@ func InText(text string) string {
 		}
 	})
 }
+
+var quotedOrPlain = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|[^"]+`)
+
+// InSentence is like InText for a sentence that has names in double quotes. Clients choose those names, so they stay as
+// they are.
+func InSentence(text string) string {
+	if kubectl == nil {
+		return text
+	}
+
+	return quotedOrPlain.ReplaceAllStringFunc(text, func(part string) string {
+		if strings.HasPrefix(part, `"`) {
+			return part
+		}
+		return InText(part)
+	})
+}

@@ -157,7 +157,7 @@ func (e *explainer) explainFromProxyOrFiles(subjects []recordToExplain) ([]*expl
 	if err := e.in.QueryProxy(e.cmd); err != nil {
 		return nil, err
 	}
-	if scope := e.in.DescribeScope(e.cmd, ""); scope != "" {
+	if scope := e.in.DescribeScope(e.cmd, "").String(); scope != "" {
 		e.cmd.PrintErrln(scope)
 	}
 	return explainFromLog(e.cmd, e.in, subjects, e.group)

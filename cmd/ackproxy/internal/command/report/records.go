@@ -27,7 +27,7 @@ type listedRange struct {
 func (o *options) printRecords(cmd *cobra.Command, out *bufio.Writer, log *analysis, brokersNote string) error {
 	listed := log.Records(ledger.Outcome(o.records), log.external)
 	report := log.Snapshot(log.external)
-	if scope := o.describeProxyLogScope(cmd, log); scope != "" {
+	if scope := o.describeProxyLogScope(cmd, log).String(); scope != "" {
 		cmd.PrintErrln(scope)
 	} else if o.inTopic && o.since.Time.IsZero() {
 		cmd.PrintErrf("The list begins at %s. --since looks further back.\n", log.since.Local().Format(time.DateTime))

@@ -161,18 +161,18 @@ func isSlowStartOrEndedRule(f *finding) bool {
 
 // collectRemarks puts the routine findings that have ended last, so that they are the first to be cut.
 func (s *screen) collectRemarks() {
-	stated := map[string]bool{}
+	stated := map[int]bool{}
 	var ended []string
 	for i := range s.Findings {
 		f := &s.Findings[i]
-		stated[f.Text] = true
+		stated[f.LimitID] = true
 		if isSlowStartOrEndedRule(f) && !f.Ongoing {
 			ended = append(ended, f.Text)
 		}
 	}
 
 	for _, l := range s.Limits {
-		if !stated[l.Text] {
+		if !stated[l.ID] {
 			s.remarks = append(s.remarks, l.Text)
 		}
 	}
@@ -328,13 +328,15 @@ func (p *printer) printScreenFinding(f *finding, l layout, printed map[string]bo
 		if f.Remedy != nil {
 			advice = f.Remedy.Effect
 		} else if l.crowded { // otherwise the advice stays, because it is the finding's only fix
-			advice = strings.TrimPrefix(f.Urgent, f.Text+" ")
+			advice = f.Urgent
 		}
 	}
 
 	if printed[f.Command] && f.Remedy != nil {
-		advice = strings.TrimSpace(strings.Replace(advice, f.Remedy.Effect, "", 1) +
-			" The fix above also covers this finding.")
+		advice = "The fix above also covers this finding."
+		if l.evidence {
+			advice = strings.TrimSpace(f.AdviceBesideRemedy + " " + advice)
+		}
 	}
 	if advice != "" {
 		p.printWrapped(term.Plain, indent, indent, advice)

@@ -47,6 +47,9 @@ func (p *printer) printTimeline(g *triage.Group) {
 	if s == nil {
 		return
 	}
+	if p.hasLoneProxy {
+		s = s.WithoutProxyNames()
+	}
 	if !p.all {
 		s = s.Merged()
 	}
@@ -72,7 +75,7 @@ func (p *printer) printTimeline(g *triage.Group) {
 		name := term.Visible(strings.TrimSuffix(r.Name+": "+r.Detail, ": "))
 		label := ""
 		if r.Label != "" {
-			label = truncatedNameCell(p.stripProxyNameIfSingleProxy(r.Label))
+			label = truncatedNameCell(r.Label)
 		}
 
 		shown := name

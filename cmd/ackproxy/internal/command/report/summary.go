@@ -7,6 +7,7 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
 	"github.com/ackproxy/ackproxy/internal/inspect/triage"
 	"github.com/ackproxy/ackproxy/internal/util/english"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
 // This file prints a few lines for each group, when several are in trouble.
@@ -97,7 +98,7 @@ func (p *printer) printGroupSummary(g *triage.Group, all []finding) {
 
 	for _, i := range g.Findings { // a warning that must not wait for --group
 		if f := &all[i]; f.Urgent != "" && (f != lead || fix.Command != "") {
-			p.printWrapped(term.Plain, indent, indent, f.Urgent)
+			p.printWrapped(term.Plain, indent, indent, urgentWarning(f))
 			break
 		}
 	}
@@ -115,4 +116,12 @@ func (p *printer) printGroupSummary(g *triage.Group, all []finding) {
 
 	p.printCommand("Next", lead.Next)
 	p.printReplayCommands(lead.Replay)
+}
+
+// urgentWarning can stand apart from its finding. The advice to restart a member needs the sentence that names it.
+func urgentWarning(f *finding) string {
+	if _, namesMember := f.Causes[event.ReasonNotRejoined]; namesMember {
+		return f.Text + " " + f.Urgent
+	}
+	return f.Urgent
 }

@@ -45,16 +45,8 @@ type printer struct {
 	// knowsRulesFile says that the commands find the rules file by themselves, because the report is of the proxy on
 	// this machine.
 	knowsRulesFile bool
-	oneScreen      bool   // see screen.go
-	loneProxy      string // the name of the only proxy, if there is no other
-}
-
-// stripProxyNameIfSingleProxy shortens a label for people. JSON keeps the whole label.
-func (p *printer) stripProxyNameIfSingleProxy(label string) string {
-	if p.loneProxy == "" {
-		return label
-	}
-	return strings.ReplaceAll(label, " on "+p.loneProxy, "")
+	oneScreen      bool // see screen.go
+	hasLoneProxy   bool // there is only one proxy, so labels need not name it
 }
 
 func (o *options) newPrinter(cmd *cobra.Command, w io.Writer, r *findings.Report) *printer {
@@ -71,9 +63,7 @@ func (o *options) newPrinter(cmd *cobra.Command, w io.Writer, r *findings.Report
 	p.knowsRulesFile = p.knowsRulesFile || suggest.ViaKubectl() || cli.GivenFlags(cmd, "rules", "configmap") != nil
 	p.oneScreen = term.IsTerminal(cmd.OutOrStdout()) && !o.full && !o.all && o.records == ""
 
-	if r.LoneProxy && len(r.Proxies) == 1 {
-		p.loneProxy = r.Proxies[0]
-	}
+	p.hasLoneProxy = r.LoneProxy && len(r.Proxies) == 1
 	if p.oneScreen {
 		p.width = screenColumns - 1
 	}
@@ -120,21 +110,18 @@ func (p *printer) printInjectedFaults(faults []findings.Injection) {
 
 // printLogScope prints what was read of a running proxy. A command at its end stays on one line, so that it can be
 // copied.
-func (p *printer) printLogScope(text string) {
-	if text == "" {
+func (p *printer) printLogScope(scope cli.Scope) {
+	if scope.Sentence == "" {
 		return
 	}
 	if !p.oneScreen {
-		fmt.Fprintln(p.w, text)
+		fmt.Fprintln(p.w, scope)
 		return
 	}
 
-	command := suggest.Command("report")
-	sentence, arguments, hasCommand := strings.Cut(text, " "+command)
-	p.printWrapped(term.Plain, "", "", sentence)
-
-	if hasCommand {
-		fmt.Fprintln(p.w, indent+command+arguments)
+	p.printWrapped(term.Plain, "", "", scope.Sentence)
+	if scope.Command != "" {
+		fmt.Fprintln(p.w, indent+scope.Command)
 	}
 }
 
@@ -279,7 +266,7 @@ func (p *printer) printCheckResults(topics []findings.Topic) {
 		for _, q := range findings.Questions {
 			result := fmt.Sprintf("%-13s", underscoresToSpaces(t.Checks[q]))
 			question := fmt.Sprintf("%s%-11s", indent, underscoresToSpaces(q))
-			reason := strings.TrimSpace(strings.TrimSuffix(t.Reasons[q], t.Remark)) // the notes follow
+			reason := t.ShortReasons[q] // the notes follow
 			p.printWrapped(term.Plain, question+p.look.Paint(checkResultStyles[t.Checks[q]], result),
 				strings.Repeat(" ", len(question+result)), reason)
 		}
@@ -412,7 +399,7 @@ func (p *printer) printWrapped(style term.Style, firstPrefix, laterPrefix, text 
 		available = p.width - len(laterPrefix)
 	}
 
-	args := strings.Split(suggest.InText(text), " ")
+	args := strings.Split(suggest.InSentence(text), " ")
 	for i := 0; i < len(args); i++ {
 		word := args[i]
 		isNumber := word != "" && strings.Trim(word, "0123456789.,<") == ""

@@ -26,14 +26,14 @@ func (p *printer) printTriageTable(d *document) {
 		name := term.Visible(g.Group)
 		switch {
 		case g.LongWait != nil && !g.InTrouble():
-			t.rows = append(t.rows, p.triageRow(&g))
+			t.rows = append(t.rows, p.triageRow(&g, d.Findings))
 		case g.State == triage.OK:
 			healthy = append(healthy, name)
 		case !g.InTrouble():
 			questions := joinChecksNotOK(g.Checks)
 			open[questions] = append(open[questions], name)
 		case p.all || g.State == triage.Ongoing || g.State == triage.Unknown || len(t.rows) < maxTableRows:
-			t.rows = append(t.rows, p.triageRow(&g))
+			t.rows = append(t.rows, p.triageRow(&g, d.Findings))
 		default:
 			omitted = append(omitted, name)
 		}
@@ -84,7 +84,7 @@ func (p *printer) printGroupNamesLine(style term.Style, title string, names []st
 	p.printWrapped(style, "", "", line+".")
 }
 
-func (p *printer) triageRow(g *triage.Group) []string {
+func (p *printer) triageRow(g *triage.Group, all []finding) []string {
 	state := underscoresToSpaces(g.State)
 	since := emptyCell
 	records := emptyCell
@@ -103,23 +103,24 @@ func (p *printer) triageRow(g *triage.Group) []string {
 	failed := g.Timeline.Failed[:]
 	top := max(slices.Max(accepted), slices.Max(failed))
 	return []string{term.Visible(g.Group), state, since, records, p.sparkline(accepted, top), p.sparkline(failed, top),
-		p.stripProxyNameIfSingleProxy(causesText(g))}
+		p.causesText(g, all)}
 }
 
 // causesText begins with the trouble itself, and not with the limit that holds it back.
-func causesText(g *triage.Group) string {
-	named := func(kind findings.Kind, cause string) string {
-		return strings.TrimSuffix(underscoresToSpaces(kind)+": "+term.Visible(cause), ": ")
+func (p *printer) causesText(g *triage.Group, all []finding) string {
+	named := func(i int) string {
+		cause := triage.ShortCause(&all[i].Finding, p.hasLoneProxy)
+		return strings.TrimSuffix(underscoresToSpaces(all[i].Kind)+": "+term.Visible(cause), ": ")
 	}
 	var parts []string
 	if u := g.Underlying; u != nil && u.Ongoing {
-		parts = append(parts, named(u.Kind, u.Cause))
+		parts = append(parts, named(u.Finding))
 	} else if u != nil {
-		parts = append(parts, "earlier "+named(u.Kind, u.Cause))
+		parts = append(parts, "earlier "+named(u.Finding))
 	}
 
 	if g.InTrouble() {
-		parts = append(parts, named(g.Kind, g.Cause))
+		parts = append(parts, named(g.Findings[0]))
 	}
 
 	for _, kind := range g.Also {

@@ -54,7 +54,7 @@ func summarizeGroupChecks(topics []findings.Topic) checksView {
 
 	for question, result := range v.Checks {
 		t := topics[slices.IndexFunc(topics, func(t findings.Topic) bool { return t.Checks[question] == result })]
-		v.Reasons[question] = t.Topic + ": " + suggest.InText(t.Reasons[question])
+		v.Reasons[question] = t.Topic + ": " + suggest.InSentence(t.Reasons[question])
 		if result == findings.Found {
 			v.findingCount++
 		}

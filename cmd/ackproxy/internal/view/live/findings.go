@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -191,7 +190,7 @@ func (a *analysis) limitNotes(q *query) (notes []Note) {
 		if q.hidesGroup(l.Group) {
 			continue
 		}
-		n := Note{Kind: "deliveries_limited", Text: l.Text, Group: l.Group, Pauses: isActivePause(&l)}
+		n := Note{Kind: "deliveries_limited", Text: l.Text, Group: l.Group, Pauses: isActivePause(&l), LimitID: l.ID}
 		if l.Reason == event.ReasonRule {
 			n.Rule = l.Rule
 		}
@@ -352,7 +351,9 @@ func findingNote(f *findings.Finding, target remedy.Target) Note {
 		Needs:       remedy.MissingPrerequisite(f),
 		Command:     target.FixCommand(f),
 		EndCommand:  target.EndCommand(f),
-		Lead:        firstSentence(f.Text),
+		Lead:        f.Lead,
+		Details:     strings.TrimSpace(strings.Join(f.Details, " ")),
+		LimitID:     f.LimitID,
 		Explanation: f.Advice,
 	}
 
@@ -389,16 +390,4 @@ func adviceWithRules(f *findings.Finding) string {
 		return f.Advice
 	}
 	return f.Advice + " " + strings.Join(f.Remedy.Rules, " ")
-}
-
-// firstSentence passes over the names in quotes, which can have anything.
-func firstSentence(text string) string {
-	for at := 0; at < len(text); at++ {
-		if name, err := strconv.QuotedPrefix(text[at:]); text[at] == '"' && err == nil {
-			at += len(name) - 1
-		} else if strings.HasPrefix(text[at:], ". ") {
-			return text[:at+1]
-		}
-	}
-	return text
 }

@@ -79,16 +79,3 @@ func TestBrokersAreAskedOnlyForAViewer(t *testing.T) {
 		t.Errorf("the brokers were asked about %q, want only billing", got)
 	}
 }
-
-func TestFirstSentence(t *testing.T) {
-	for text, want := range map[string]string{
-		"One. Two.":                        "One.",
-		"It takes 1.5 s.":                  "It takes 1.5 s.",
-		`In "a. \"b. c", work fails. Two.`: `In "a. \"b. c", work fails.`,
-		`A lone ". Two.`:                   `A lone ".`,
-	} {
-		if got := firstSentence(text); got != want {
-			t.Errorf("%s: got %s, want %s", text, got, want)
-		}
-	}
-}

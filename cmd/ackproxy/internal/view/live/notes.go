@@ -28,7 +28,8 @@ type Note struct {
 
 	EndUnknown bool `json:"end_unknown,omitempty"` // the finding may have gone on after Until
 
-	Pauses bool `json:"pauses,omitempty"` // only deliveries_limited: an active pause
+	Pauses  bool `json:"pauses,omitempty"`   // only deliveries_limited: an active pause
+	LimitID int  `json:"limit_id,omitempty"` // the same for a limit and its finding, within one message
 
 	Records int64  `json:"records,omitempty"` // only lock_ending, dead letters and findings
 	Bytes   int64  `json:"bytes,omitempty"`   // only dead_letters_waiting, with Policy
@@ -54,6 +55,7 @@ type Note struct {
 	Example  *ledger.Record `json:"example,omitempty"` // a click on the note opens it
 
 	Lead        string `json:"lead,omitempty"`        // the first sentence of Text
+	Details     string `json:"details,omitempty"`     // the other sentences of Text
 	Explanation string `json:"explanation,omitempty"` // Advice without its rules
 	Command     string `json:"command,omitempty"`     // applies the advice
 	EndCommand  string `json:"end_command,omitempty"` // lifts a limit

@@ -122,7 +122,7 @@ func (w *storyWriter) renderStory() string {
 // DescribeGap describes a gap in the log.
 func DescribeGap(gap coverage.Gap) string {
 	text := term.Visible(gap.What)
-	if gap.Proxy != "" && !strings.Contains(gap.What, " of "+gap.Proxy) {
+	if gap.Proxy != "" && !gap.NamesProxy {
 		text += " (proxy " + term.Visible(gap.Proxy) + ")"
 	}
 	return text + gapPeriodClause(gap)

@@ -7,7 +7,7 @@ import { short } from './names.js';
  * @property {string} group
  * @property {string} state
  * @property {string} kind
- * @property {string} [cause]
+ * @property {string} [cause_code]
  * @property {string} text
  * @property {string[]} [also]
  * @property {string[]} [also_steady]
@@ -43,29 +43,29 @@ const STATES = { ok: 'healthy', not_checked: 'not fully checked', ended: 'earlie
 
 /** @type {Record<string, string>} */
 const BROKER_TROUBLES = {
-  unreachable: 'brokers unreachable', throttled: 'a quota throttles', 'no leader': 'no partition leader',
-  'dead letter topic': 'DLQ unavailable',
+  unreachable: 'brokers unreachable', throttled: 'a quota throttles', no_leader: 'no partition leader',
+  dead_letter_topic: 'DLQ unavailable',
 };
 
 /** @type {(kind: string) => string} */
 const wordsFor = kind => TROUBLES[kind] ?? kind.replaceAll('_', ' ');
 
-/** @type {(finding: { kind: string, cause?: string }) => string} */
-const describe = ({ kind, cause = '' }) => (kind === 'broker' && BROKER_TROUBLES[cause]) || wordsFor(kind);
+/** @type {(finding: { kind: string, cause_code?: string }) => string} */
+const describe = ({ kind, cause_code = '' }) => (kind === 'broker' && BROKER_TROUBLES[cause_code]) || wordsFor(kind);
 
 /**
- * Returns the trouble of a group in a few words. Beside a limit, that is the trouble behind it.
+ * Returns the trouble of a group in a few words, and its kind. Beside a limit, that is the trouble behind it.
  * @param {Row} row
  * @param {Trouble | undefined} trouble
- * @returns {string}
+ * @returns {[string, string?]}
  */
 function stateOf({ state, limit, solved }, trouble) {
-  if (!trouble) return limit ? '' : STATES[state] ?? '';
-  if (!limit || trouble.kind !== 'limited') return (STATES[state] ?? '') + describe(trouble);
+  if (!trouble) return [limit ? '' : STATES[state] ?? ''];
+  if (!limit || trouble.kind !== 'limited') return [(STATES[state] ?? '') + describe(trouble), trouble.kind];
   const { underlying, also } = trouble;
   const ongoing = underlying?.ongoing ? underlying.kind : also?.find(other => other !== 'limited');
-  if (ongoing && !solved) return underlying?.ongoing ? describe(underlying) : wordsFor(ongoing);
-  return underlying ? STATES.ended + describe(underlying) : '';
+  if (ongoing && !solved) return [underlying?.ongoing ? describe(underlying) : wordsFor(ongoing), ongoing];
+  return underlying ? [STATES.ended + describe(underlying), underlying.kind] : [''];
 }
 
 /**
@@ -76,9 +76,9 @@ function stateOf({ state, limit, solved }, trouble) {
  * @returns {void}
  */
 function showGroup(node, row, trouble) {
-  const { group, state, limit = '' } = row, words = stateOf(row, trouble);
+  const { group, state, limit = '' } = row, [words, kind] = stateOf(row, trouble);
   const loss = row.lost ? TROUBLES.lost : '';
-  const saysLoss = row.lost && words.endsWith(loss);
+  const saysLoss = row.lost && kind === 'lost';
   fill(node, { name: short(group, 9.5), pause: row.paused ? limit : '', loss, limit: row.paused ? '' : limit, state: saysLoss ? '' : words });
   node.className = trouble ? state : 'calm';
   if (row.solved) node.className = 'ended';

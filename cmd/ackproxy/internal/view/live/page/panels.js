@@ -35,7 +35,7 @@ const LOSSES = ['lost', 'payload_missing', 'dead_letters_refused'];
 
 /** Orders the problems: an active pause, losses, other urgent problems, and the rest. */
 function rank(note, all, now) {
-  if (note.kind === 'limited' && all.some(other => other.pauses && other.text === note.text)) return 0;
+  if (note.kind === 'limited' && all.some(other => other.pauses && other.limit_id === note.limit_id)) return 0;
   if (LOSSES.includes(note.kind)) return 1;
   return sentence(note, now)[0] ? 2 : 3;
 }
@@ -67,8 +67,7 @@ const INFERRED = 'The log suggests this, but does not prove it.';
 
 /** Shows a note as one sentence. The rest unfolds, and its command can be copied. */
 function showNote(node, note, text, time, proxy) {
-  const rest = note.lead ? note.text.slice(note.lead.length).trim() : '';
-  const evidence = [rest, ...note.evidence ?? [], note.basis === 'inferred' && INFERRED].filter(Boolean);
+  const evidence = [note.details, ...note.evidence ?? [], note.basis === 'inferred' && INFERRED].filter(Boolean);
   const unfolds = evidence.length > 0 || Boolean(note.explanation || placeOf(note));
   const command = note.command ?? note.end_command ?? '';
   const purpose = (note.command ? 'To stop the harm' : 'To remove that rule') + whereToRun(proxy);

@@ -6,7 +6,7 @@ import { $, copy, fill, h, number, repeat } from './dom.js';
  * @typedef {{ proxies: string, rules?: Rule[], omitted?: number, others?: number, stale?: boolean }} RuleList
  * @typedef {{ lists?: RuleList[], unknown?: string[], lone_proxy?: boolean }} Rules
  * @typedef {{ kind: string, text: string, until?: number, end_unknown?: boolean, rule?: string, reason?: string, explanation?: string,
- *   evidence?: string[], needs?: string, end_command?: string }} Note `until` is set for a limit that is not known to last.
+ *   limit_id?: number, evidence?: string[], needs?: string, end_command?: string }} Note `until` is set for a limit that is not known to last.
  */
 
 /** The kinds of notes that this panel shows. */
@@ -21,7 +21,7 @@ const RULE_NOTES = ['deliveries_limited', 'rule_acted'];
 export function belongsToRules(note, all) {
   if (note.kind === 'limited' && note.until && !note.end_unknown) return true;
   const deliberate = note.kind === 'limited' && note.reason === 'rule' && !note.explanation && !note.end_unknown;
-  return RULE_NOTES.includes(note.kind) || deliberate && all.some(other => other.kind === 'deliveries_limited' && other.text === note.text);
+  return RULE_NOTES.includes(note.kind) || deliberate && all.some(other => other.kind === 'deliveries_limited' && other.limit_id === note.limit_id);
 }
 
 /**
@@ -94,7 +94,7 @@ function showList(node, { proxies, rules = [], omitted = 0, others = 0, stale = 
  * @returns {void}
  */
 export function showRules({ lists = [], unknown = [], lone_proxy = false }, notes, proxy = {}) {
-  const findingOf = (/** @type {Note} */ note) => notes.find(other => other.kind === 'limited' && other.text === note.text) ?? note;
+  const findingOf = (/** @type {Note} */ note) => notes.find(other => other.kind === 'limited' && other.limit_id === note.limit_id) ?? note;
   const shownHere = (/** @type {Note[]} */ some) => some.map(findingOf).filter(note => belongsToRules(note, notes));
   const own = notes.filter(note => RULE_NOTES.includes(note.kind));
   const limits = own.filter(note => note.kind === 'deliveries_limited' && !note.until);
