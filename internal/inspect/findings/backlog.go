@@ -53,9 +53,10 @@ func sumPartitionLags(v *ledger.View, b *backlog) (problem string) {
 		case (p == nil || p.Start < 0) && b.group.Problem != "":
 			return "The brokers did not return the lag: " + quoteIfUnprintable(b.group.Problem) + "."
 		case p == nil:
-			return "The brokers do not list the topic in this group. Unless it was deleted, check --upstream, and that the user has Describe on the topic."
+			return "The brokers do not list the topic in this group. Unless the topic was deleted, check that these " +
+				"brokers are the right cluster, and that the user has Describe on the topic."
 		case p.Start >= 0 && p.Lag == nil:
-			return "The brokers did not return the lag. That needs Kafka 4.2."
+			return "The brokers did not return the lag. That needs Kafka 4.2 or later."
 		case p.Log == nil || p.Log.Arrived == nil:
 			return fmt.Sprintf("The leader of partition %d did not return its offsets.", account.Index)
 		case p.Start < 0:
@@ -95,7 +96,8 @@ func sumPartitionLags(v *ledger.View, b *backlog) (problem string) {
 	case b.group.Problem != "":
 		return "The brokers did not return the lag: " + quoteIfUnprintable(b.group.Problem) + "."
 	case b.subscribedMembers > 0 && b.assignedMembers == 0:
-		return "The members have no partition of the topic yet. Does it exist? Look again in a minute."
+		return "No member has been assigned a partition of the topic yet. Check that the topic exists, and look " +
+			"again in a minute."
 	}
 	return "The brokers know the lag only after the group's first acknowledgement."
 }

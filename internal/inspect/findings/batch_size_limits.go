@@ -17,7 +17,8 @@ import (
 
 // SmallBatchCaveat follows advice to limit the batch size. Quarkus waits up to 30 s after each batch, however small.
 // Nothing that a proxy sees identifies the framework, so every reader gets the caveat.
-const SmallBatchCaveat = "With Quarkus, first set retry-max-wait=1 on the channel, or small batches starve it."
+const SmallBatchCaveat = "With Quarkus, first set retry-max-wait=1 on the channel, or else Quarkus waits after " +
+	"every small batch and throughput collapses."
 
 // distinctBatchSizeRatio is the ratio from which on two batches differ clearly in size.
 const distinctBatchSizeRatio = 3
@@ -142,14 +143,16 @@ func suggestBatchSizeLimit(v *ledger.View, t *ledger.Topic, f *Finding, records 
 	ahead := ""
 	if records > 1 && slices.ContainsFunc(t.Late, isFromPrefetchingClient) {
 		records /= 2
-		ahead = " franz-go fetches the next batch while it works, so two must fit."
+		ahead = " franz-go fetches the next batch while it works, so two batches must fit in the lock duration."
 	}
 
 	r := batchSizeLimitRule(v, t, records)
-	effect := fmt.Sprintf("limit each fetch to %s, so that the batches fit the lock without a deploy.%s",
+	effect := fmt.Sprintf("limits each fetch to %s, so that batches finish before their lock expires. "+
+		"The consumers need no redeploy.%s",
 		english.GroupedCount(r.maxRecords, "record"), ahead)
 	if r.fitLock {
-		effect = "give each member only what it finishes in half a lock, without a deploy. Hold times grow with the batch size, so smaller batches help."
+		effect = "gives each member only as many records as it can finish in half the lock duration. " +
+			"The consumers need no redeploy. Hold times grow with the batch size, so smaller batches help."
 	}
 	suggestFetchRules(v, f, effect+" "+SmallBatchCaveat, r)
 }
@@ -165,7 +168,7 @@ func suggestRemedyForExpiredLocks(v *ledger.View, t *ledger.Topic, f *Finding, d
 	})
 	if size := maxBatchSizeWithinLock(v, t, late); len(late) > 0 && size > 0 {
 		batches := int64(len(late))
-		f.addEvidence("%s %s acknowledged after the lock, so the work goes on.",
+		f.addEvidence("%s %s acknowledged after the lock had expired, so the consumers are slow, not hung.",
 			english.GroupedCount(batches, "batch"), english.OneOrMany(batches, "was", "were"))
 		suggestBatchSizeLimit(v, t, f, size)
 		return
@@ -177,11 +180,13 @@ func suggestRemedyForExpiredLocks(v *ledger.View, t *ledger.Topic, f *Finding, d
 	isLarger := float64(expired) > 2*earlier.TimePerBatch()/earlier.TimePerRecord()
 	outlastsLock := earlier.Batches >= minFaultyBatches && needed > float64(cmp.Or(t.Lock, ledger.DefaultLock))
 	if len(late) == 0 && isLarger && outlastsLock {
-		f.addEvidence("At the earlier pace, a batch of %s takes %s, which outlasts the lock.",
+		f.addEvidence("At the earlier processing speed, a batch of %s takes %s, which is longer than the lock "+
+			"duration.",
 			english.GroupedCount(expired, "record"), formatMicros(micros.Duration(needed)))
 		suggestBatchSizeLimit(v, t, f, batchSizeThatFitsLock(v, t, &earlier))
 	} else if f.span.Ongoing && len(late) == 0 {
-		f.appendAdvice("The members hang, or are still at work: only an acknowledgement can tell, so look again. A pause would make the next batches larger.")
+		f.appendAdvice("The members are either hung or still working. Only an acknowledgement can show which, so " +
+			"look again later. Pausing the group would only make the next batches larger.")
 	}
 }
 

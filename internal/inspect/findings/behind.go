@@ -21,7 +21,8 @@ const rateMargin = 1.1
 func checkBacklog(v *ledger.View, t *ledger.Topic, row *Topic) (explainedCheck, ruleResult) {
 	group := v.BrokerGroup(t)
 	if group == nil {
-		return checkInconclusive("%s", cmp.Or(v.NotAsked, "This needs the brokers: add --upstream HOST:PORT.")),
+		return checkInconclusive("%s", cmp.Or(v.NotAsked,
+				"Lag is unknown. To query the brokers, add --upstream HOST:PORT.")),
 			ruleResult{}
 	}
 
@@ -45,12 +46,12 @@ func checkBacklog(v *ledger.View, t *ledger.Topic, row *Topic) (explainedCheck, 
 	}
 
 	if b.subscribedMembers > 0 && b.assignedMembers == 0 && v.Brokers.NoStateTopic != "" {
-		f := b.newBehindFinding(CauseNoAssignment, "%s of %s %s connected, and %s no partition.",
-			english.GroupedCount(int64(b.subscribedMembers), "member"), displayName(t.Title()),
-			english.OneOrMany(int64(b.subscribedMembers), "is", "are"),
-			english.OneOrMany(int64(b.subscribedMembers), "gets", "get"))
+		f := b.newBehindFinding(CauseNoAssignment, "%s %s subscribed to %s, but the brokers assign no partition.",
+			english.GroupedCount(int64(b.subscribedMembers), "member"),
+			english.OneOrMany(int64(b.subscribedMembers), "is", "are"), topicName(t.Title()))
 		f.Evidence = []string{"The topic " + v.Brokers.NoStateTopic + "."}
-		f.Advice = "Add brokers, or set share.coordinator.state.topic.replication.factor and share.coordinator.state.topic.min.isr to at most their number."
+		f.Advice = "Add brokers, or set share.coordinator.state.topic.replication.factor and " +
+			"share.coordinator.state.topic.min.isr to at most the number of brokers."
 		return explainedCheck{}, resultWithFindings(f)
 	}
 
@@ -77,18 +78,22 @@ func checkBacklog(v *ledger.View, t *ledger.Topic, row *Topic) (explainedCheck, 
 	// arrived since.
 	oldBacklogGrew := b.lagRose && b.lag-b.held-b.arrivedWithin[ledger.Age10s] >= minSampleRecords
 	if verdict.CheckResult == OK && v.Options.Window > 0 && oldBacklogGrew {
-		verdict = checkInconclusive("It has grown lately. Look again in a minute.")
+		verdict = checkInconclusive("The lag has grown recently. Look again in a minute.")
 	}
 	if verdict.CheckResult == OK && v.Brokers.Replication[t.Name].InDoubt {
-		verdict = checkInconclusive("A partition has only one replica in sync. Grant DescribeConfigs on the topic, to see whether records get through.")
+		verdict = checkInconclusive("A partition has only one replica in sync. " +
+			"With DescribeConfigs on the topic, ackproxy could check whether min.insync.replicas holds back new " +
+			"records.")
 	}
 	if verdict.CheckResult == OK && b.unstartedPartitions > 0 {
-		verdict = checkInconclusive("The brokers know the lag of %s only after a first acknowledgement there.",
+		verdict = checkInconclusive("The brokers know the lag of %s only after the group's first acknowledgement "+
+			"there.",
 			english.GroupedCount(int64(b.unstartedPartitions), "partition"))
 	}
 
 	if verdict.CheckResult == OK && b.hasLagThoughLogShowsAllSettled(v, row) {
-		verdict = checkInconclusive("The brokers count older records that the log shows as settled. If the group's offsets were reset, that takes effect only when its members restart.")
+		verdict = checkInconclusive("The brokers' lag includes older records that the audit log shows as settled. " +
+			"If the group's offsets were reset, the reset takes effect only when its members restart.")
 	}
 	return verdict, resultWithFindings(findings...)
 }
@@ -117,11 +122,13 @@ func classifyBacklog(v *ledger.View, b *backlog) (explainedCheck, []Finding) {
 	}
 	if !b.hasOldRecord {
 		return checkInconclusive(
-			"That may be only transaction markers. Give ackproxy report the whole logs of all proxies."), nil
+			"The lag may be only transaction markers. To tell, ackproxy report needs the complete audit logs of all " +
+				"proxies."), nil
 	}
 	if b.mayBeHeldOrMarkers() {
 		return checkInconclusive(
-			"That may be transaction markers, or jobs that are held. Give the newest logs of all members."), nil
+			"The lag may be transaction markers, or records that members are still processing. " +
+				"To tell, the report needs the newest audit logs of all proxies."), nil
 	}
 
 	if b.hasNoMembers() || (b.isIdle(v) && b.olderThan[ledger.Age30s] > 0) {
@@ -134,7 +141,7 @@ func classifyBacklog(v *ledger.View, b *backlog) (explainedCheck, []Finding) {
 }
 
 var newRecordsWithoutMember = checkInconclusive(
-	"The group has no member, and the records are new. Look again in a minute.")
+	"The group has no member, but the waiting records have only just arrived. Look again in a minute.")
 
 func (b *backlog) hasNoMembers() bool { return b.group.Described && b.assignedMembers == 0 }
 
@@ -159,12 +166,13 @@ func (b *backlog) checkYoungBacklog() explainedCheck {
 	switch {
 	case b.txnBlocked != nil:
 		return checkInconclusive(
-			"Records wait for a producer's transaction, which is still open. Look again in a minute.")
+			"Records are waiting for a producer's transaction, which is still open. Look again in a minute.")
 	case b.waitingRecords() == 0 && b.loneOffsets[ledger.LoneMarkerOrEarlier] > 0:
 		return checkInconclusive(
-			"That is probably a transaction marker. Only the log of the last deliveries can rule out a record.")
+			"The lag is probably a transaction marker. Only an audit log with the last deliveries can rule out a " +
+				"waiting record.")
 	case b.waitingRecords() == 0 && b.lag > 0:
-		return checkPassed("That is only %s, and no record waits.",
+		return checkPassed("The lag is only %s: no record is waiting.",
 			english.OneOrMany(b.lag, "a transaction marker", "transaction markers"))
 	case b.hasNoMembers() && b.lag > 0:
 		return newRecordsWithoutMember
@@ -172,11 +180,13 @@ func (b *backlog) checkYoungBacklog() explainedCheck {
 		return checkPassed("None of the waiting records is older than 10 s.")
 	case grows:
 		return checkInconclusive(
-			"Members hold the older records, and more has arrived lately than was finished. Look again in a minute.")
+			"Members are processing the older records, and recently more records have arrived than were settled. " +
+				"Look again in a minute.")
 	case b.hasRepeats && b.finishRate == 0:
-		return checkInconclusive("Members hold records that have come again, and nothing was finished lately.")
+		return checkInconclusive("Members are holding redelivered records, and no record was settled recently.")
 	}
-	return checkPassed("Members hold %s of them. None of the others is older than 10 s.", english.GroupDigits(b.held))
+	return checkPassed("Members are processing %s. No other waiting record is older than 10 s.",
+		english.GroupedCount(b.held, "record"))
 }
 
 // classifyByRates is for a backlog with old records, from which members fetch.
@@ -189,28 +199,32 @@ func (b *backlog) classifyByRates(v *ledger.View) (explainedCheck, []Finding) {
 
 	switch {
 	case b.measuredFor == 0:
-		return checkInconclusive("This needs a second look at the brokers, some seconds later."), nil
+		return checkInconclusive("The trend of the lag is unknown: that needs a second query of the brokers, some " +
+			"seconds later."), nil
 	case b.finishRate == 0 && b.measuredFor < sharelag.Ages[ledger.Age30s]:
-		return checkInconclusive("Nothing was finished within %s. Large batches look like that, too. Give the newest logs of all members, or run ackproxy live.",
+		return checkInconclusive("No record was settled within %s, but the members may just be working on large "+
+			"batches. To tell, add the newest audit logs of all proxies, or run ackproxy live.",
 			FormatDuration(b.measuredFor)), nil
 	case grows && overdue:
-		f := b.newTooSlowFinding("More arrives in %s than is finished: %s against %s.", rate)
+		f := b.newTooSlowFinding("The backlog of %s is growing: %s arrive, and %s are settled.", rate)
 		return explainedCheck{}, []Finding{f}
 	case finishesFaster && b.measuredFor < b.holdP90:
 		return checkInconclusive(
-				"A batch has ended lately, but batches take longer than the brokers were watched. Look again in a minute."),
+				"A batch was settled recently, but the lag was measured for less time than a batch takes. " +
+					"Look again in a minute."),
 			nil
 	case finishesFaster && !b.stalled:
 		return b.forecastDrain(v), nil
 	case b.olderThan[ledger.Age1m] > 0 && (b.arrivalRate > 0 || isFinishing):
-		f := b.newTooSlowFinding("The backlog of %s does not drain: %s arrive, and %s are finished.", b.arrivalRate)
+		f := b.newTooSlowFinding("The backlog of %s is not shrinking: %s arrive, and %s are settled.", b.arrivalRate)
 		return explainedCheck{}, []Finding{f}
 	case !isFinishing:
-		return checkInconclusive("Nothing was finished lately. Long jobs look like that, too. Look again in a minute."),
+		return checkInconclusive("No record was settled recently, but the members may just be working on long jobs. " +
+				"Look again in a minute."),
 			nil
 	}
 
-	return checkInconclusive("It does not drain yet: %s arrive, and %s are finished. Look again in a minute.",
+	return checkInconclusive("The backlog is not shrinking yet: %s arrive, and %s are settled. Look again in a minute.",
 		formatRate(b.arrivalRate), formatRate(b.finishRate)), nil
 }
 
@@ -222,44 +236,51 @@ func (b *backlog) forecastDrain(v *ledger.View) explainedCheck {
 	grewLately := float64(b.arrivedWithin[ledger.Age1m]) > b.finishRate*sharelag.Ages[ledger.Age1m].Seconds()
 	isSnapshotOld := v.End.Sub(micros.FromTime(v.Brokers.At)) > ledger.MinTroubleDuration
 	if micros.FromDuration(left) > 10*micros.Minute && (grewLately || isSnapshotOld) {
-		return checkInconclusive("It has not drained for long enough to tell. Look again in a minute.")
+		return checkInconclusive("The backlog is shrinking, but too recently to be sure. Look again in a minute.")
 	}
 
-	return checkPassed("It drains in about %s: %s arrive, and %s are finished.",
+	return checkPassed("The backlog will be gone in about %s: %s arrive, and %s are settled.",
 		FormatDuration(left.Round(time.Second)), formatRate(b.arrivalRate), formatRate(b.finishRate))
 }
 
 // newUnfetchedTopicFinding is for a topic without members, or whose members receive nothing.
 func (b *backlog) newUnfetchedTopicFinding(v *ledger.View) Finding {
 	cause := CauseNotFetching
-	text := "The members of %s receive nothing, and %s %s."
+	text := "The members are receiving nothing from %s, although %s %s%s."
 	if b.hasNoMembers() {
 		cause = CauseNoMembers
-		text = "Nobody fetches from %s, and %s %s."
+		text = "No member is fetching from %s, although %s %s%s."
 	}
 	if v.WorksUnlogged(b.topic) && !v.Offline() {
 		cause = CauseProxySilent
 	}
 
 	waiting := b.waitingRecords()
-	f := b.newBehindFinding(cause, text, displayName(b.topic.Title()), english.GroupedCount(waiting, "record"),
-		english.OneOrMany(waiting, "waits", "wait"))
+	mayBeMarkers := b.loneOffsets[ledger.LoneUnread] == waiting
+	hedge := ""
+	if mayBeMarkers {
+		hedge = english.OneOrMany(waiting, " (it may be only a transaction marker)",
+			" (they may be only transaction markers)")
+	}
+	f := b.newBehindFinding(cause, text, topicName(b.topic.Title()), english.GroupedCount(waiting, "record"),
+		english.OneOrMany(waiting, "is waiting", "are waiting"), hedge)
 	f = f.withCause(cause, waiting)
 	f.span.From = b.lastDeliveryTime(v)
 
-	if b.loneOffsets[ledger.LoneUnread] == waiting {
-		f.Details = []string{english.OneOrMany(waiting, "It may be a transaction marker.",
-			"They may be transaction markers.")}
-		f.Advice = "Only reading the topic can tell a marker from a record. That takes Read on the topic."
+	if mayBeMarkers {
+		f.Advice = "Only reading the topic can tell a marker from a record. " +
+			"That needs the Read permission on the topic."
 	}
 	return f
 }
 
 func (b *backlog) newNeglectedPartitionFinding(neglected *ledger.Account) Finding {
 	lag := *neglected.Broker.Lag
-	f := b.newBehindFinding(CauseNotFetching, "Partition %d of %s has no deliveries, and %s %s there.", neglected.Index,
-		displayName(b.topic.Title()), english.GroupedCount(lag, "record"), english.OneOrMany(lag, "waits", "wait"))
-	f.addEvidence("It is assigned to %s.", joinFirstFew(b.assignedMemberNames(neglected)))
+	f := b.newBehindFinding(CauseNotFetching,
+		"Nothing is being delivered from partition %d of %s, although %s %s there.", neglected.Index,
+		topicName(b.topic.Title()), english.GroupedCount(lag, "record"), english.OneOrMany(lag, "is waiting",
+			"are waiting"))
+	f.addEvidence("The partition is assigned to %s.", joinFirstFew(b.assignedMemberNames(neglected)))
 	f.Partition = &neglected.Index
 	f.span.From = neglected.LastDelivery
 	return f
@@ -303,21 +324,22 @@ func (b *backlog) lastDeliveryTime(v *ledger.View) (at micros.Time) {
 }
 
 func (b *backlog) newTooSlowFinding(format string, arrivalRate float64) Finding {
-	f := b.newBehindFinding(CauseTooSlow, format, displayName(b.topic.Title()), formatRate(arrivalRate),
+	f := b.newBehindFinding(CauseTooSlow, format, topicName(b.topic.Title()), formatRate(arrivalRate),
 		formatRate(b.finishRate))
 	hot, window := b.hottest, b.group.Config.Number(sharelag.Window)
 	_, held := hot.Unsettled()
 	switch share := float64(*hot.Broker.Lag) / float64(b.lag); {
 	case b.stalled:
-		return b.newBehindFinding(CauseNotFetching, "Nothing is finished in %s at present, and %s arrive.",
-			displayName(b.topic.Title()), formatRate(arrivalRate))
+		return b.newBehindFinding(CauseNotFetching, "No record in %s is being settled, while %s arrive.",
+			topicName(b.topic.Title()), formatRate(arrivalRate))
 	case window > 0 && float64(held) >= almostAllShare*float64(window):
-		f.addEvidence("Members hold %s of partition %d, and %s is %d.",
+		f.addEvidence("Members hold %s of partition %d. The broker's limit for records in flight (%s) is %d.",
 			english.GroupedCount(held, "record"), hot.Index, sharelag.Window, window)
 		return f.withCause(CauseWindowFull, b.lag)
 	case b.hasSeveralPartitions && share >= almostAllShare:
 		f.Partition = &hot.Index
-		f.addEvidence("Partition %d has %s of the lag, and %s of the last minute's records. It is assigned to %s.",
+		f.addEvidence("Partition %d has %s of the lag, and received %s of the last minute's records. "+
+			"The partition is assigned to %s.",
 			hot.Index, formatPercent(share),
 			formatPercent(float64(hot.Broker.Log.Arrived[ledger.Age1m])/float64(max(b.arrivedWithin[ledger.Age1m], 1))),
 			joinFirstFew(b.assignedMemberNames(hot)))
@@ -331,7 +353,7 @@ func (b *backlog) newTooSlowFinding(format string, arrivalRate float64) Finding 
 func (b *backlog) assignedMemberNames(account *ledger.Account) (holders []string) {
 	for _, m := range b.group.Members {
 		if slices.Contains(m.Assigned[b.topic.Name], account.Index) {
-			holders = append(holders, cmp.Or(b.memberTitles[m.ID], displayName(m.ClientID)))
+			holders = append(holders, cmp.Or(b.memberTitles[m.ID], english.Named("client", m.ClientID)))
 		}
 	}
 	if holders == nil {
@@ -344,16 +366,18 @@ func (b *backlog) assignedMemberNames(account *ledger.Account) (holders []string
 func (b *backlog) newOpenTxnFinding() Finding {
 	account := b.txnBlocked
 	offset := account.Broker.Log.End - account.Broker.Log.Uncommitted
-	f := b.newBehindFinding(CauseOpenTransaction, "An open transaction holds back partition %d of %s at offset %d.",
-		account.Index, displayName(b.topic.Title()), offset)
+	f := b.newBehindFinding(CauseOpenTransaction,
+		"A producer's open transaction is holding back partition %d of %s at offset %d.",
+		account.Index, topicName(b.topic.Title()), offset)
 	f.Partition = &account.Index
 	f.Offset = &offset
 	f.Evidence = append(f.Evidence,
-		fmt.Sprintf("It began more than %s ago. A group that reads committed records gets none of the %s from there on.",
+		fmt.Sprintf("The transaction began more than %s ago. Until it ends, a read_committed group gets none of the "+
+			"%s from that offset on.",
 			FormatDuration(sharelag.Ages[ledger.Age1m]),
 			english.GroupedCount(account.Broker.Log.Uncommitted, "offset")))
 
-	f.Advice = "Kafka's kafka-transactions.sh describes the producers of a partition."
+	f.Advice = "To find the producer, run Kafka's kafka-transactions.sh describe-producers for the partition."
 	return f
 }
 
@@ -372,22 +396,22 @@ func (b *backlog) newBehindFinding(cause ledger.Cause, format string, args ...an
 	for age, older := range slices.Backward(b.olderThan) {
 		if older > 0 {
 			f.Evidence = append(f.Evidence, fmt.Sprintf("The lag is %s. At least %s older than %s.",
-				english.GroupDigits(b.lag), english.GroupedCount(older, "record")+
+				english.GroupedCount(b.lag, "record"), english.GroupedCount(older, "record")+
 					english.OneOrMany(older, " is", " are"), FormatDuration(sharelag.Ages[age])))
 			break
 		}
 	}
 
 	if b.group.Described {
-		f.Evidence = append(f.Evidence, fmt.Sprintf("The group is %s, and has %s with a partition of the topic.",
-			displayName(b.group.State), english.GroupedCount(int64(b.assignedMembers), "member")))
+		f.Evidence = append(f.Evidence, fmt.Sprintf("The group's state is %s. It has %s with a partition of the topic.",
+			bareName(b.group.State), english.GroupedCount(int64(b.assignedMembers), "member")))
 	}
 	return f
 }
 
 func formatRate(records float64) string {
 	if records > 0 && records < 10 {
-		return fmt.Sprintf("%.2g per second", records)
+		return fmt.Sprintf("%.2g records/s", records)
 	}
-	return english.GroupDigits(int64(records+0.5)) + " per second"
+	return english.GroupDigits(int64(records+0.5)) + " records/s"
 }

@@ -115,7 +115,8 @@ func (b *backlog) dropFindingsExplainedByLimits(
 		return !transaction && !silent && b.isExplainedByLimits(v, f.Partition)
 	}
 	if slices.ContainsFunc(all, explained) {
-		a = checkInconclusive("The deliveries were paused or limited within the last minute. Look again in a minute.")
+		a = checkInconclusive("ackproxy has paused or limited the deliveries within the last minute. " +
+			"Look again in a minute.")
 	}
 
 	all = slices.DeleteFunc(all, explained)
@@ -123,7 +124,7 @@ func (b *backlog) dropFindingsExplainedByLimits(
 	for i := range all {
 		if _, slow := all[i].Causes[CauseTooSlow]; slow &&
 			slices.ContainsFunc(v.LimitsByGroup[all[i].Group], isActive) {
-			all[i].addEvidence("A limit is active, and may be the reason: see limited.")
+			all[i].addEvidence("ackproxy is limiting the group's deliveries, which may be the cause. See LIMITED.")
 			all[i].EffectOf = Limited
 		}
 	}

@@ -221,18 +221,21 @@ func (s *partitionStall) newBlockedFinding(v *ledger.View) Finding {
 		span:      ledger.Span{From: s.deliveredAt, To: s.deliveredAt.Add(s.age), Ongoing: s.Until == 0},
 		AgeMs:     s.age.Milliseconds(),
 		LockMs:    s.lock.Milliseconds(),
-		Advice:    "Find out why the member does not finish this record. A restart counts as a delivery attempt.",
+		Advice: "Find out why the consumer is not finishing this record. " +
+			"Restarting the consumer counts as a delivery attempt for the record.",
 	}
 
-	f.Text = fmt.Sprintf("%s blocks its partition: %s has held it for %s.",
-		displayName(record.String()), clientDisplayName(v, m.Client.ClientKey), formatMicros(s.age))
+	f.Text = fmt.Sprintf("Record %s is blocking its partition: %s has held it for %s.",
+		bareName(record.String()), clientDisplayName(v, m.Client.ClientKey), formatMicros(s.age))
 
-	renewal := fmt.Sprintf("The member keeps renewing the lock of %s.", formatMicros(s.lock))
+	renewal := fmt.Sprintf("The client keeps renewing the record's lock (lock duration: %s).", formatMicros(s.lock))
 	if s.Until > 0 {
-		f.Text = fmt.Sprintf("%s has blocked its partition: %s held it for %s.",
-			displayName(record.String()), clientDisplayName(v, m.Client.ClientKey), formatMicros(s.age))
-		f.Advice = "Find out why the member did not finish this record. It goes to the next member, and may block again."
-		renewal = fmt.Sprintf("The member renewed the lock of %s until it left or its log ends, %s ago. Nobody has received the record since.",
+		f.Text = fmt.Sprintf("Record %s blocked its partition: %s held it for %s.",
+			bareName(record.String()), clientDisplayName(v, m.Client.ClientKey), formatMicros(s.age))
+		f.Advice = "Find out why the consumer did not finish this record. The record goes to the next member, and " +
+			"may block the partition again."
+		renewal = fmt.Sprintf("The client renewed the record's lock (lock duration: %s) until it left or its audit "+
+			"log ends, %s ago. No member has received the record since.",
 			formatMicros(s.lock), formatMicros(s.now.Sub(s.Until)))
 	}
 
@@ -241,28 +244,30 @@ func (s *partitionStall) newBlockedFinding(v *ledger.View) Finding {
 			formatMicros(s.usualHolds.Quantile(0.99)))
 	}
 
-	still := fmt.Sprintf("The partition has delivered nothing new for %s", formatMicros(s.stalledFor))
+	still := fmt.Sprintf("No new record has been delivered from the partition for %s", formatMicros(s.stalledFor))
 	if !s.inFlightWindowHasCapacity() {
-		still += fmt.Sprintf(". It stopped %s after this one, as it does when the broker's window is full",
+		still += fmt.Sprintf(". Deliveries stopped %s after this record, as they do when the broker's limit for "+
+			"records in flight is reached",
 			english.GroupedCount(s.inFlightOffsetCount()-1, "offset"))
 	}
 
-	waiting := "The log cannot show whether records wait: an idle producer looks the same."
+	waiting := "The audit log cannot show whether other records are waiting: the producer may just be idle."
 	if s.hasBrokerLag {
 		f.Basis = Seen
 		f.Records = s.waiting
-		waiting = fmt.Sprintf("The broker says that %s %s behind it.",
-			english.GroupedCount(s.waiting, "record"), english.OneOrMany(s.waiting, "waits", "wait"))
+		waiting = fmt.Sprintf("The broker reports that %s %s behind this record.",
+			english.GroupedCount(s.waiting, "record"), english.OneOrMany(s.waiting, "is waiting", "are waiting"))
 	}
 
 	f.Evidence = []string{renewal, still + ".", waiting}
 	if s.inFlightWindowHasCapacity() && (s.window > 0 || !s.starvesAnotherMember()) {
 		f.Basis = Inferred
-		f.Evidence = append(f.Evidence, "The broker's window is not full.")
+		f.Evidence = append(f.Evidence, "The broker's limit for records in flight is not reached.")
 	}
 	if s.heldRecords > 1 {
-		f.Evidence = append(f.Evidence, fmt.Sprintf("It is the first of %s records of the partition that are held.",
-			english.GroupDigits(s.heldRecords)))
+		f.Evidence = append(f.Evidence,
+			fmt.Sprintf("This record is the oldest of %s records that members hold in the partition.",
+				english.GroupDigits(s.heldRecords)))
 	}
 	if s.Renewed {
 		s.suggestRemedy(v, &f)

@@ -45,48 +45,51 @@ func (s *partitionStall) hasOneReader(v *ledger.View) bool {
 func (s *partitionStall) suggestMemberRemoval(v *ledger.View, f *Finding) {
 	t := s.partition.Topic
 	removal := fetchRule{name: "take-out", members: []*ledger.Member{s.Batch.Member}}
-	f.addEvidence("No other member is known to read the partition, and this one takes nothing new.")
+	f.addEvidence("No other member is known to read the partition, and this member is fetching no new records.")
 
 	if removal.isCoveredByActiveRule(v, f.Group) {
 		return
 	}
 	if unread := topicsWithoutReader(v, f.Group, topicsReadBy(v, removal.members), removal.members); len(unread) > 0 {
 		f.appendAdvice(fmt.Sprintf(
-			"No rule would help, because no other member is known to read %s. Add one, or restart this one.",
-			joinFirstFew(displayNames(unread))))
+			"No rule would help, because no other member is known to read %s. Add a member, or restart this one.",
+			topicNames(unread)))
 		return
 	}
 
 	rules := []fetchRule{removal}
-	effect := "remove the member from the group, so that its peers get the partition."
+	effect := "removes the member from the group, so that the other members get the partition."
 	if pace := t.Total.Sum().Samples[ledger.Slowness]; pace.Batches > 0 {
 		rules = append(rules, batchSizeLimitRule(v, t, batchSizeThatFitsLock(v, t, &pace)))
-		effect += " They inherit a backlog, so it also limits their batch size. " + SmallBatchCaveat
+		effect += " Those members inherit a backlog, so the command also limits their batch size. " + SmallBatchCaveat
 	}
 
 	suggestFetchRules(v, f, effect+
-		" The member keeps its records until you restart it, and the broker's window fills up behind them.", rules...)
+		" The removed member keeps its records until you restart it. Until then, the partition can still reach the "+
+		"broker's limit for records in flight.", rules...)
 }
 
 func suggestRejectRule(f *Finding, proxy *ledger.Stream) {
 	if !isLiteralPattern(f.Group) || !isLiteralPattern(f.Topic) {
-		f.appendAdvice("No rule is suggested, because none is known to select just this group.")
+		f.appendAdvice("No rule is suggested, because ackproxy knows no match that selects only this group.")
 		return
 	}
 
-	deadLetterNote := "These audit events do not show whether its proxy has the policy dlq. Without that, no dead letter would follow."
+	deadLetterNote := "These audit events do not show whether the client's proxy has the dlq policy. " +
+		"Without that policy, the record would get no dead letter."
 	switch {
 	case proxy.DeadLetters:
-		deadLetterNote = "Its proxy has the policy dlq, so a dead letter would follow."
+		deadLetterNote = "The client's proxy has the dlq policy, so the record would get a dead letter."
 	case proxy.NamesPolicies:
-		deadLetterNote = "Its proxy has no policy dlq for Rejects, so no dead letter would follow."
+		deadLetterNote = "The client's proxy has no dlq policy for Rejects, so the record would get no dead letter."
 	}
 
-	effect := "Without dry_run, the following rule would free the partition, by rejecting the record at its next Renew. " +
+	effect := "The command below adds a rule as a dry run, which changes nothing yet. " +
+		"Without dry_run, the rule frees the partition: it rejects the record when the client next renews the lock. " +
 		deadLetterNote +
-		" The work may still be under way, and the rule does not stop it. " + renewingMemberAdvice
+		" The consumer may still be processing the record, and the rule does not stop that. " + renewingMemberAdvice
 	if f.Basis == Inferred {
-		effect += " Keep dry_run until you know that other records wait because of this one."
+		effect += " Keep dry_run until you have confirmed that other records are waiting because of this record."
 	}
 
 	unique := uint16(crc32.ChecksumIEEE([]byte(f.Group + "/" + f.Topic))) // several groups may be stuck on one record

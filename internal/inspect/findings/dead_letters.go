@@ -16,14 +16,16 @@ func findDeadLetterProblems(v *ledger.View, t *ledger.Topic) (r ruleResult) {
 	if failure := &t.DeadLetterFailure; failure.Last >= v.From &&
 		failure.Last.Sub(failure.First) >= ledger.MinTroubleDuration {
 		during := spanOfEvents(v, t, failure.First, failure.Last, failure.Requests)
-		f := newTopicFinding(Broker, t, during, "Dead letters of %s %s be written.",
-			displayName(t.Title()), presentOrPast(during, "cannot", "could not"))
+		f := newFindingAroundTopic(Broker, t, during, "Dead letters from ",
+			" "+presentOrPast(during, "cannot", "could not")+" be written.")
 		f.questions = []Question{Accounted}
 		rejects := max(failure.Edited, failure.Requests)
-		f.addEvidence("At least %s %s withheld or made a Release. The latest reason: %s.",
-			english.GroupedCount(rejects, "Reject"), english.OneOrMany(rejects, "was", "were"),
+		f.addEvidence("So ackproxy withheld the Reject, or changed it to Release, for at least %s. "+
+			"The latest error: %s.",
+			english.GroupedCount(rejects, "delivery"),
 			quoteIfUnprintable(failure.Reason))
-		f.Advice = "Each redelivery of these records counts as a delivery attempt. ackproxy validate --online checks the topic."
+		f.Advice = "These records are redelivered, and each redelivery counts towards the delivery limit. " +
+			"To check the dead-letter topic, run ackproxy validate --online."
 		r.merge(resultWithFindings(f.withCause(CauseDeadLetterTopic, failure.Deliveries.Records())))
 	}
 
@@ -42,11 +44,11 @@ func findDeadLettersWithoutPayload(v *ledger.View) (found []Finding) {
 
 	for t, total := range totals {
 		during := spanOfEvents(v, t, total.Since, total.Latest.At, total.Records)
-		f := newTopicFinding(Lost, t, during, "%s of %s %s no payload.",
-			english.GroupedCount(total.Records, "dead letter"), displayName(t.Title()),
+		f := newTopicFinding(Lost, t, during, "%s from %s %s no payload, only headers.",
+			english.GroupedCount(total.Records, "dead letter"), topicName(t.Title()),
 			english.OneOrMany(total.Records, "has", "have"))
 		f.topicID = t.ID
-		f.addEvidence("The reason for the latest: %s.", quoteIfUnprintable(t.NoPayloadExample.Reason))
+		f.addEvidence("Why the latest dead letter has no payload: %s.", quoteIfUnprintable(t.NoPayloadExample.Reason))
 		f.Details = describeDiscardedOrReplayedLosses(v, t)
 		f.Advice = replayAdvice(v)
 		f.Example = total.Latest.Partition.Record(total.Latest.Offset)
@@ -64,20 +66,20 @@ func findOpenDLQBreaker(v *ledger.View, t *ledger.Topic) []Finding {
 	}
 
 	during := spanOfEvents(v, t, b.First, b.Last, b.Requests)
-	f := newTopicFinding(Failing, t, during,
-		"So many records of %s were rejected that the breaker of dlq has held back their dead letters.",
-		displayName(t.Title()))
+	f := newFindingAroundTopic(Failing, t, during, "So many records in ",
+		" were rejected that the dlq policy's circuit breaker opened, and held back their dead letters.")
 	if b.Edited > 0 {
 		f.addEvidence(
-			"At least %s became a Release, so those records reach the delivery limit before they get a dead letter.",
-			english.GroupedCount(b.Edited, "Reject"))
+			"ackproxy changed Reject to Release for at least %s, so those records get a dead letter only at the "+
+				"delivery limit.",
+			english.GroupedCount(b.Edited, "delivery"))
 	}
 
 	if b.Passed {
-		f.addEvidence("Rejects have passed without a dead letter.")
+		f.addEvidence("Some Rejects went to the broker without a dead letter.")
 	}
 
-	f.Advice = "Fix the consumer."
+	f.Advice = "Find out why the consumer rejects so many records."
 	suggestPause(v, t, &f)
 	return []Finding{f.withCause(CauseBreakerOpen, b.Deliveries.Records())}
 }
@@ -102,17 +104,19 @@ func findStuckDeadLetters(v *ledger.View, t *ledger.Topic, waiting int64) []Find
 		return nil
 	}
 
-	f := newTopicFinding(Broker, t, ledger.Span{From: since, To: v.End, Ongoing: true},
-		"Dead letters of %s wait on %s.", displayName(t.Title()), joinFirstFew(sortedDisplayNames(stuck)))
+	f := newFindingAroundTopic(Broker, t, ledger.Span{From: since, To: v.End, Ongoing: true},
+		"Dead letters from ", " are waiting in the spool of "+proxyNames(sortedKeys(stuck))+".")
 	f.questions = []Question{Accounted}
 	f.Proxy = soleElementOrEmpty(stuck)
-	f.addEvidence("%s went to a proxy's disk, and no audit event says that it has passed them on.",
+	f.addEvidence("%s went to a proxy's spool (its local disk), and no audit event confirms the write to the "+
+		"dead-letter topic.",
 		english.GroupedCount(waiting, "dead letter"))
 
 	if othersWork {
-		f.addEvidence("Other proxies write theirs.")
+		f.addEvidence("Other proxies can write dead letters.")
 	}
 
-	f.Advice = "Keep that disk. The proxy's log says why they wait, and ackproxy validate --online checks the topic."
+	f.Advice = "Do not delete the proxy's spool or its disk. The proxy's log says why the dead letters are waiting. " +
+		"To check the dead-letter topic, run ackproxy validate --online."
 	return []Finding{f.withCause(CauseDeadLetterTopic, waiting)}
 }

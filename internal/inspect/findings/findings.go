@@ -76,7 +76,7 @@ func (a *Analyzer) Snapshot(facts ledger.ExternalFacts) *Report {
 
 		report.Findings = append(report.Findings, all.findings...)
 		for _, remark := range all.remarks {
-			report.Notes = append(report.Notes, fmt.Sprintf("In group %s: %s", displayName(row.Group), remark))
+			report.Notes = append(report.Notes, fmt.Sprintf("In %s: %s", groupName(row.Group), remark))
 		}
 
 		for i := range common {
@@ -87,8 +87,8 @@ func (a *Analyzer) Snapshot(facts ledger.ExternalFacts) *Report {
 
 		if replayed := max(row.Replayed, row.Balance.Replayed); replayed > 0 {
 			report.Notes = append(report.Notes,
-				fmt.Sprintf("%s of %s that group %s had not accepted %s replayed. The copies count as new records.",
-					english.GroupedCount(replayed, "record"), displayName(row.Topic), displayName(row.Group),
+				fmt.Sprintf("%s in %s that %s had not accepted %s replayed. The replayed copies count as new records.",
+					english.GroupedCount(replayed, "record"), topicName(row.Topic), groupName(row.Group),
 					english.OneOrMany(replayed, "was", "were")))
 		}
 
@@ -192,6 +192,17 @@ func newTopicFinding(kind Kind, t *ledger.Topic, during ledger.Span, format stri
 		Text:  fmt.Sprintf(format, args...),
 		span:  during,
 	}
+}
+
+// newFindingAroundTopic returns a finding whose sentence has nothing of its topic but the name.
+func newFindingAroundTopic(kind Kind, t *ledger.Topic, during ledger.Span, before, after string) Finding {
+	f := newTopicFinding(kind, t, during, "")
+	f.setTextAroundTopic(before, after)
+	return f
+}
+
+func (f *Finding) setTextAroundTopic(before, after string) {
+	f.Text = before + topicName(f.Topic) + after
 }
 
 // withCause sets the cause of a finding, and its records.

@@ -32,15 +32,17 @@ func findIncompleteLogs(v *ledger.View) (found []Finding) {
 func unconfirmedGapNotes(v *ledger.View) (notes []string) {
 	for _, s := range v.Streams {
 		if s.UnreadAt > 0 && s.UnreadAt >= v.From {
-			notes = append(notes, fmt.Sprintf("%s could not read a connection. What passed over it is not in the log.",
-				displayName(coverage.ProxyOf(s.ID))))
+			notes = append(notes, fmt.Sprintf("%s could not decode a client connection. "+
+				"That connection's requests are not in the audit log.",
+				english.Named("Proxy", coverage.ProxyOf(s.ID))))
 		}
 	}
 
 	for _, gap := range v.Gaps {
 		if v.Options.Group == "" && !v.IsAffectedBy(&gap) {
-			notes = append(notes, fmt.Sprintf("%s has dropped events of groups that have no delivery in the log.",
-				displayName(gap.Proxy)))
+			notes = append(notes,
+				fmt.Sprintf("%s has dropped audit events, but only of groups that have no delivery in this log.",
+					english.Named("Proxy", gap.Proxy)))
 		}
 	}
 
@@ -55,7 +57,7 @@ func newLogGapFinding(v *ledger.View, proxy string, gaps []coverage.Gap) Finding
 		Kind:   LogIncomplete,
 		Proxy:  proxy,
 		Basis:  Seen,
-		Advice: "What happened there is in no finding and no count.",
+		Advice: "Findings and counts exclude the missing events.",
 	}
 
 	slices.SortStableFunc(gaps, func(a, b coverage.Gap) int {
@@ -65,12 +67,15 @@ func newLogGapFinding(v *ledger.View, proxy string, gaps []coverage.Gap) Finding
 
 	if !slices.ContainsFunc(gaps, func(gap coverage.Gap) bool { return gap.Kind != coverage.Silent }) {
 		f.Basis = Inferred
-		f.Evidence = []string{"The proxy was killed or is frozen, its log is cut off, or it waits for a broker that does not respond."}
+		f.Evidence = []string{"Possible causes: the proxy was killed or is frozen, its log file is incomplete, or " +
+			"it is waiting for a broker that does not respond."}
 		if v.Options.Sink != "" {
-			f.Evidence = []string{"The proxy was killed or cannot reach the audit topic, or its audit events are late."}
+			f.Evidence = []string{"Possible causes: the proxy was killed or cannot reach the audit topic, or its " +
+				"audit events are late."}
 		}
 		if gaps[0].IsPluginOutage() {
-			f.Evidence = []string{"The plugin has ended, hangs or cannot write. Its log does not show whether the proxy still runs."}
+			f.Evidence = []string{"The audit plugin has stopped, is hung or cannot write. " +
+				"Its log does not show whether the proxy is still running."}
 		}
 	}
 
@@ -87,25 +92,25 @@ func newLogGapFinding(v *ledger.View, proxy string, gaps []coverage.Gap) Finding
 		f.span.Ongoing = f.span.Ongoing || gap.To.IsZero() || v.End.Sub(f.span.To) < ledger.MinTroubleDuration
 	}
 
-	subject := "The log"
-	if proxy != "" && gaps[0].Kind != coverage.Silent { // a silence names its proxy
-		subject = "The log of " + displayName(proxy)
+	subject := "The audit log"
+	if proxy != "" && !gaps[0].NamesProxy {
+		subject = "The audit log of " + english.Named("proxy", proxy)
 	}
 
-	f.Text = fmt.Sprintf("%s lacks %s.", subject, quoteIfUnprintable(gaps[0].What))
+	f.Text = fmt.Sprintf("%s is missing %s.", subject, quoteIfUnprintable(gaps[0].What))
 	const listed = 3
 	rest := gaps[1:]
 	for _, gap := range rest[:min(len(rest), listed)] {
-		when := "It"
+		when := "The log"
 		if later := cmp.Or(gap.From, gap.To).Sub(f.Since); !f.Since.IsZero() && later >= time.Second {
-			when = FormatDuration(later) + " later, it"
+			when = FormatDuration(later) + " later, the log"
 		}
-		f.Evidence = append(f.Evidence, fmt.Sprintf("%s also lacks %s.", when, quoteIfUnprintable(gap.What)))
+		f.Evidence = append(f.Evidence, fmt.Sprintf("%s is also missing %s.", when, quoteIfUnprintable(gap.What)))
 	}
 
 	if len(rest) > listed {
 		f.Evidence = append(f.Evidence,
-			fmt.Sprintf("It has %s.", english.GroupedCount(int64(len(rest)-listed), "more gap")))
+			fmt.Sprintf("The log has %s.", english.GroupedCount(int64(len(rest)-listed), "more gap")))
 	}
 	return f
 }
@@ -116,17 +121,18 @@ func findingsForEvictedData(v *ledger.View) []Finding {
 		Group:  v.Options.Group,
 		Basis:  Seen,
 		span:   ledger.Span{Ongoing: true},
-		Text:   "The log has more than the analysis keeps in memory, so findings may be missing.",
-		Advice: "Choose a group, a topic or a shorter time.",
+		Text:   "The audit log is too large for the memory of the analysis, so findings may be missing.",
+		Advice: "Select a group, a topic or a shorter period.",
 	}
 
 	if n := v.Dropped.Events; n > 0 {
 		f.Evidence = append(f.Evidence,
-			fmt.Sprintf("%s of further partitions, members or proxies were left out.", english.GroupedCount(n, "line")))
+			fmt.Sprintf("%s of further partitions, members or proxies were left out.", english.GroupedCount(n,
+				"audit event")))
 	}
 	if n := v.Dropped.Undecided; n > 0 {
 		f.Evidence = append(f.Evidence,
-			fmt.Sprintf("%s %s forgotten before the log showed whether %s redelivered.",
+			fmt.Sprintf("%s %s dropped from memory before the log showed whether %s redelivered.",
 				english.GroupedCount(n, "record"), english.OneOrMany(n, "was", "were"),
 				english.OneOrMany(n, "it was", "they were")))
 	}

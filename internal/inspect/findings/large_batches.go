@@ -59,10 +59,11 @@ func (o *outlierSearch) findLargeBatchOutliers() {
 		f.Records = own.Delivered - own.Redelivered
 		f.span = spanOfEvents(o.view, o.topic, own.Samples[ledger.Slowness].First, latest.LastSeen, own.Batches)
 		f.Text = fmt.Sprintf("%s %s %s of the deliveries from %s, in far larger batches than its peers.",
-			o.suspectDisplayName(pod), presentOrPast(f.span, "takes", "took"), formatPercent(share),
-			displayName(f.Topic))
-		f.addEvidence("It takes %s at once and holds them for %s, its peers %s for %s.",
-			english.GroupedCount(size, "record"), formatMicros(hold), english.GroupDigits(peerSize),
+			english.Capitalize(o.suspectDisplayName(pod)), presentOrPast(f.span, "is taking", "took"),
+			formatPercent(share),
+			topicName(f.Topic))
+		f.addEvidence("Batch size: %s (peers: %s). Hold time per batch: %s (peers: %s).",
+			english.GroupedCount(size, "record"), english.GroupDigits(peerSize), formatMicros(hold),
 			formatMicros(peerHold))
 
 		hasSmallBatches := func(m *ledger.Member) bool {
@@ -70,7 +71,7 @@ func (o *outlierSearch) findLargeBatchOutliers() {
 			its := sumSeries(slices.DeleteFunc(slices.Clone(series), isOfAnother))
 			return its.Batches > 0 && its.Delivered/its.Batches <= 2*peerSize
 		}
-		suggestFetchRules(o.view, &f, "make its batches as small as theirs.", fetchRule{
+		suggestFetchRules(o.view, &f, "limits the client's batches to the size of its peers' batches.", fetchRule{
 			name:       "cap",
 			maxRecords: max(peerSize, 1),
 			members:    slices.DeleteFunc(membersInSeries(series), hasSmallBatches),

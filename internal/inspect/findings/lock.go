@@ -103,15 +103,16 @@ func newLockTooShortFinding(v *ledger.View, t *ledger.Topic, total *ledger.Cell,
 	if enough > absoluteMaxLock {
 		f.EnoughLockMs = 0
 	} else {
-		needed = append(needed, "a lock of "+FormatDuration(enough))
+		needed = append(needed, "a lock duration of "+FormatDuration(enough))
 	}
 	if size > 0 {
-		needed = append(needed, "batches of "+english.GroupedCount(size, "record"))
+		needed = append(needed, "batches of at most "+english.GroupedCount(size, "record"))
 	}
 
-	f.Advice = "The timeline shows whether the holds, the batches or the lock have changed. The lock is the group's share.record.lock.duration.ms."
-	f.Text = fmt.Sprintf("Work on %s %s longer than the lock of %s",
-		displayName(t.Title()), presentOrPast(f.span, "takes", "took"), formatMicros(lock))
+	f.Advice = "The lock duration is the group's setting share.record.lock.duration.ms. " +
+		"The timeline shows whether hold times, batch sizes or the lock duration have changed."
+	f.Text = fmt.Sprintf("Processing in %s %s longer than the lock duration (%s)",
+		topicName(t.Title()), presentOrPast(f.span, "is taking", "took"), formatMicros(lock))
 	if needed != nil {
 		f.Text += ": " + strings.Join(needed, " or ") + " would have been enough"
 	}
@@ -119,17 +120,17 @@ func newLockTooShortFinding(v *ledger.View, t *ledger.Topic, total *ledger.Cell,
 	f.Text += "."
 	f.appendAdvice(lockLimitAdvice(enough))
 
-	by := english.GroupedCount(int64(len(clients)), "pod")
+	by := english.GroupedCount(int64(len(clients)), "client")
 	if len(clients) == 1 {
 		by = clientDisplayName(v, latest.Member.Client.ClientKey)
 	}
 
 	f.Evidence = []string{
-		fmt.Sprintf("%s of %s, with %s, %s acknowledged after the lock had expired, by %s.",
+		fmt.Sprintf("%s of %s (%s) %s acknowledged after the lock had expired, by %s.",
 			english.GroupDigits(total.LateBatches), english.GroupedCount(max(total.Batches, total.LateBatches),
 				"batch"), english.GroupedCount(total.Late, "delivery"),
 			english.OneOrMany(total.LateBatches, "was", "were"), by),
-		fmt.Sprintf("The slowest had %s and took %s.",
+		fmt.Sprintf("The slowest batch had %s and took %s.",
 			english.GroupedCount(longest.Records, "record"), formatMicros(longest.Hold)),
 	}
 
@@ -139,7 +140,7 @@ func newLockTooShortFinding(v *ledger.View, t *ledger.Topic, total *ledger.Cell,
 	f.Evidence = append(f.Evidence, describeLatestRefusedAck(t, v.From)...)
 	if lockWasRaised(t, latest) {
 		f.Evidence = append(f.Evidence,
-			fmt.Sprintf("Since then, the lock has been raised to %s.", formatMicros(t.Lock)))
+			fmt.Sprintf("Since then, the lock duration has been raised to %s.", formatMicros(t.Lock)))
 	} else if size > 0 {
 		suggestBatchSizeLimit(v, t, &f, size)
 	}
@@ -157,7 +158,7 @@ func lockLimitAdvice(lock time.Duration) string {
 			FormatDuration(absoluteMaxLock))
 	case lock > defaultMaxLock:
 		return fmt.Sprintf("Brokers refuse a lock above their group.share.max.record.lock.duration.ms, which is %s by default. "+
-			"Raise that first, or let the members renew their locks.", FormatDuration(defaultMaxLock))
+			"Raise that broker setting first, or let the members renew their locks.", FormatDuration(defaultMaxLock))
 	}
 	return ""
 }

@@ -154,8 +154,8 @@ func addOverloadFinding(v *ledger.View, t *ledger.Topic, overloads []*expiredBat
 	i := slices.IndexFunc(found, func(f Finding) bool { return f.Kind == LockTooShort })
 	if i < 0 {
 		f := newTopicFinding(LockTooShort, t, during,
-			"A backlog of %s comes in batches that take longer than the lock of %s.",
-			displayName(t.Title()), formatMicros(latest.lock))
+			"The backlog of %s is being delivered in batches that probably take longer than the lock duration (%s).",
+			topicName(t.Title()), formatMicros(latest.lock))
 		f.Basis = Inferred
 		f.LockMs = latest.lock.Milliseconds()
 		f.Records = latest.largestBatch
@@ -165,8 +165,9 @@ func addOverloadFinding(v *ledger.View, t *ledger.Topic, overloads []*expiredBat
 
 	f := &found[i]
 	f.span.Ongoing = true
-	f.addEvidence("%s has got %s, which take %s at the earlier pace.",
-		clientDisplayName(v, latest.member.Client.ClientKey), english.GroupedCount(latest.records, "record"),
+	f.addEvidence("%s received %s, which take %s at the earlier processing speed.",
+		english.Capitalize(clientDisplayName(v, latest.member.Client.ClientKey)), english.GroupedCount(latest.records,
+			"record"),
 		formatMicros(latest.expectedWorkTime()))
 	if !isWorkInBulk(v, t, t.Late) {
 		suggestBatchSizeLimit(v, t, f, batchSizeThatFitsLock(v, t, &latest.pace))

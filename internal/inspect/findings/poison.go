@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
 	"github.com/ackproxy/ackproxy/internal/util/english"
@@ -45,8 +46,9 @@ func findPoisonRecords(
 
 			f := newPoisonFinding(v, account, records, own,
 				spanOfEvents(v, t, first.Acquired, last.End, int64(len(own))))
-			f.addEvidence("%s without it also ended unacknowledged, up to two minutes later.",
-				english.GroupedCount(max(others, 0), "batch"))
+			f.addEvidence("For comparison, other batches that went unacknowledged in that time or the next two "+
+				"minutes: %s.",
+				english.GroupDigits(max(others, 0)))
 
 			if account.Archived.At(records.First, records.First).Value {
 				f.span.Ongoing = v.End.Sub(last.End) < micros.Minute
@@ -145,13 +147,14 @@ func newPoisonFinding(
 	during ledger.Span,
 ) Finding {
 	record := account.Record(records.First)
-	subject := displayName(record.String())
+	subject := "Record " + bareName(record.String())
 	if records.Size() > 1 {
-		subject += fmt.Sprint(" to ", records.Last)
+		subject = fmt.Sprint("One of the records ", bareName(record.String()), " to ", records.Last)
 	}
 
-	f := newTopicFinding(Poison, account.Topic, during, "%s of %s ended without an acknowledgement.",
-		english.GroupedCount(int64(len(deliveries)), "delivery"), subject)
+	f := newTopicFinding(Poison, account.Topic, during,
+		"%s may be a poison record: %s ended without an acknowledgement.",
+		subject, english.GroupedCount(int64(len(deliveries)), "delivery"))
 	f.Basis = Inferred // that it has to do with the record
 	f.Example = record
 	f.Partition = &record.Partition
@@ -164,11 +167,12 @@ func newPoisonFinding(
 	var ends []string
 	for _, d := range deliveries {
 		ends = append(ends, fmt.Sprintf("%s (%s after %s)",
-			clientDisplayName(v, d.Batch.Member.Client.ClientKey), d.Cause, formatMicros(d.End.Sub(d.Batch.Acquired))))
+			clientDisplayName(v, d.Batch.Member.Client.ClientKey), strings.ReplaceAll(string(d.Cause), "_", " "),
+			formatMicros(d.End.Sub(d.Batch.Acquired))))
 	}
 
-	f.addEvidence("They went to %s.", joinFirstFew(ends))
-	f.Advice = "The members' own logs tell whether a record had a part in that."
+	f.addEvidence("The deliveries went to %s.", joinFirstFew(ends))
+	f.Advice = "Check the consumers' logs: the record may have made them hang or crash."
 	return f
 }
 
@@ -198,8 +202,9 @@ func findUnackedBatchStreak(v *ledger.View, t *ledger.Topic) ruleResult {
 		return ruleResult{}
 	}
 
-	f := newTopicFinding(Failing, t, during, "Since the latest Accept, %s of %s have ended without an acknowledgement.",
-		english.GroupedCount(batches, "batch"), displayName(t.Title()))
+	f := newTopicFinding(Failing, t, during,
+		"Since the last accepted record, %s from %s have ended without an acknowledgement.",
+		english.GroupedCount(batches, "batch"), topicName(t.Title()))
 	if 2*expired < batches { // the members crash
 		suggestPause(v, t, &f)
 	} else {

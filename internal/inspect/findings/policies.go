@@ -14,44 +14,47 @@ import (
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
-var actionVerbs = map[string]string{
-	"change":   "changed",
-	"withhold": "withheld",
-	"delay":    "delayed",
-	"close":    "closed the connection at",
-	"answer":   "given an error for",
-	"failed":   "failed to decide about",
+// actionPhrases are followed by a number of records.
+var actionPhrases = map[string]string{
+	"change":   "changed the acknowledgement for",
+	"withhold": "withheld the acknowledgement for",
+	"delay":    "delayed the acknowledgement for",
+	"close":    "closed the connection at the acknowledgement for",
+	"answer":   "responded with an error to the acknowledgement for",
+	"failed":   "failed to decide on the acknowledgement for",
 }
 
 // RuleNotes has a sentence for each thing that a rule has done in the topic.
 func (topic *Topic) RuleNotes() []string {
 	ofRules := slices.DeleteFunc(slices.Clone(topic.Policies), func(c ledger.PolicyCount) bool { return c.Rule == "" })
-	// the page has the notes in its list of rules
-	return policyNotes(topic.Group, topic.Topic, ofRules, func(string, string) string { return "" })
+	// the page has the notes in its list of rules, and shows only one group
+	return policyNotes(topicName(topic.Topic), ofRules, func(string, string) string { return "" })
 }
 
 // policyNotes has a sentence for each count.
 func policyNotes(
-	group, topic string,
+	place string,
 	counts []ledger.PolicyCount,
 	noteOf func(policy, rule string) string,
 ) (notes []string) {
 	for _, c := range counts {
-		who := "Policy " + displayName(c.Policy)
+		who := "Policy " + english.Quote(c.Policy)
 		if c.Rule != "" {
-			who = "Rule " + displayName(c.Rule)
+			who = "Rule " + english.Quote(c.Rule)
 		}
 		if c.DryRun {
 			who += ", in a dry run, would have"
 		}
 
-		text := fmt.Sprintf("%s %s %s of %s in group %s", who, cmp.Or(actionVerbs[c.Action], "acted on"),
-			english.GroupedCount(c.Records, "acknowledgement"), displayName(topic), displayName(group))
-		if c.To != "" {
-			text += fmt.Sprintf(" from %s to %s", displayName(c.From), displayName(c.To))
+		action := cmp.Or(actionPhrases[c.Action], "acted on")
+		if c.To != "" && c.Action == "change" {
+			action = fmt.Sprintf("changed %s to %s for", ackTypeName(c.From), ackTypeName(c.To))
 		}
+
+		text := fmt.Sprintf("%s %s %s in %s", who, action, english.GroupedCount(c.Records, "record"), place)
 		if c.Action == "failed" {
-			text += ", so its on_failure applied. With respond or close, ackproxy then pauses the deliveries. The proxy's log says why"
+			text += ", so its on_failure setting applied. If that is respond or close, ackproxy then pauses the " +
+				"deliveries. The proxy's log says why the policy failed"
 		}
 		notes = append(notes, joinSentences(text+".", formatRuleNote(noteOf(c.Policy, c.Rule))))
 	}
@@ -59,7 +62,8 @@ func policyNotes(
 	return notes
 }
 
-const renewingMemberAdvice = "A Java consumer takes no new records while it renews one, so it may need a restart."
+const renewingMemberAdvice = "A Java consumer fetches no new records while it is renewing a lock, so it may need a " +
+	"restart."
 
 // settledRenewNotes names the members that have renewed a settled record within the last lock of their log.
 func settledRenewNotes(v *ledger.View) (notes []string) {
@@ -67,9 +71,10 @@ func settledRenewNotes(v *ledger.View) (notes []string) {
 		r := m.SettledRenew
 		renewedRecently := r != nil && r.At > max(m.ClosedAt, m.Origin.Last.Add(-r.Partition.Topic.Lock))
 		if renewedRecently && !m.Origin.Stopped && !m.Origin.Killed {
-			notes = append(notes, fmt.Sprintf("In group %s, %s still renews %s, which a policy has settled. %s",
-				displayName(m.Group), clientDisplayName(v, m.Client.ClientKey),
-				displayName(r.Partition.Record(r.Offset).String()), renewingMemberAdvice))
+			notes = append(notes,
+				fmt.Sprintf("In %s, %s is still renewing the lock of record %s, which a policy has already settled. %s",
+					groupName(m.Group), clientDisplayName(v, m.Client.ClientKey),
+					bareName(r.Partition.Record(r.Offset).String()), renewingMemberAdvice))
 		}
 	}
 	return notes
@@ -109,11 +114,11 @@ func summarizeInjectedFaults(v *ledger.View) (all []Injection) {
 
 	for _, rule := range slices.Sorted(maps.Keys(byRule)) {
 		one := byRule[rule]
-		where := joinFirstFew(sortedDisplayNames(one.proxies))
+		where := proxyNames(sortedKeys(one.proxies))
 		delete(one.groups, "")
 
 		if len(one.groups) > 0 {
-			where += ", in group " + joinFirstFew(sortedDisplayNames(one.groups))
+			where += ", in " + english.NamedList("group", sortedKeys(one.groups), maxListedNames)
 		}
 
 		all = append(all, Injection{
@@ -123,8 +128,8 @@ func summarizeInjectedFaults(v *ledger.View) (all []Injection) {
 			Until:   ledger.TimeOf(one.To),
 			Groups:  append([]string{}, slices.Sorted(maps.Keys(one.groups))...),
 			Proxies: slices.Sorted(maps.Keys(one.proxies)),
-			Text: fmt.Sprintf("Faults were injected from %s to %s: the chaos rule %s acted on %s (%s).",
-				formatTimeOfDay(one.From), formatTimeOfDay(one.To), displayName(rule), where,
+			Text: fmt.Sprintf("Faults were injected on purpose from %s to %s: chaos rule %s was applied on %s (%s).",
+				formatTimeOfDay(one.From), formatTimeOfDay(one.To), english.Quote(rule), where,
 				english.GroupedCount(one.Times, "audit event")),
 		})
 	}
@@ -143,5 +148,8 @@ func formatAckBlockingPolicies(t *ledger.Topic) string {
 			all[strings.TrimSuffix(c.Policy+"/"+c.Rule, "/")] = true
 		}
 	}
-	return joinFirstFew(sortedDisplayNames(all))
+	if len(all) == 0 {
+		return ""
+	}
+	return english.NamedList("policy", sortedKeys(all), maxListedNames)
 }

@@ -14,23 +14,23 @@ import (
 
 // causeTexts explains each cause but CausePolicy, whose text names the policy.
 var causeTexts = map[ledger.Cause]string{
-	ledger.CauseLateAck:          "the member finished after the lock had expired",
+	ledger.CauseLateAck:          "the consumer acknowledged after the lock had expired",
 	ledger.CauseLockExpired:      "the lock expired without an acknowledgement",
 	ledger.CauseConnectionClosed: "the connection ended before an acknowledgement",
-	ledger.CauseSessionClosed:    "the member closed its session cleanly, perhaps before any work",
+	ledger.CauseSessionClosed:    "the consumer closed its session cleanly, perhaps before processing them",
 	ledger.CauseProxyStopped:     "the proxy stopped",
 	ledger.CauseBrokerClosed:     "the broker closed the connection",
 	ledger.CauseLeaderChanged:    "the partition got a new leader",
-	ledger.CauseAckRefused:       "the broker refused an acknowledgement that came in time",
-	ledger.CauseAckUnanswered:    "the acknowledgement had no response, or no commit",
+	ledger.CauseAckRefused:       "the broker refused the acknowledgement, although the lock had not expired",
+	ledger.CauseAckUnanswered:    "the acknowledgement got no response, or its transaction was not committed",
 
-	ledger.CauseReplayed:       "settled before, so the group was reset or the broker had not kept that",
-	ledger.CauseEndNotLogged:   "no audit event ends the delivery: the pod was killed, or the log ends first",
-	ledger.CauseRejected:       "rejected",
+	ledger.CauseReplayed:       "already settled; the group's offsets were reset, or the broker lost that state",
+	ledger.CauseEndNotLogged:   "no outcome was logged, because the pod was killed or the log ends too early",
+	ledger.CauseRejected:       "rejected by the consumer or a rule",
 	ledger.CauseDeliveryLimit:  "archived by the broker at the delivery limit",
 	ledger.CauseDeadLetterLost: "the dead letter was lost from the spool",
-	ledger.CauseAcceptedLate: "archived at the delivery limit, although a member had finished the work and " +
-		"accepted late",
+	ledger.CauseAcceptedLate: "archived at the delivery limit, although a consumer had processed them and sent a " +
+		"late Accept",
 	ledger.CauseTopicDeleted: "not settled when the topic was deleted",
 	ledger.CauseSkipped:      "acknowledged as a gap, although there was a record",
 }
@@ -40,11 +40,8 @@ func describeCause(t *ledger.Topic, cause ledger.Cause) string {
 		return causeTexts[cause]
 	}
 
-	who := "a policy"
-	if names := formatAckBlockingPolicies(t); names != "" {
-		who = "the policy " + names
-	}
-	return who + " withheld or delayed the acknowledgement, or made it a Release"
+	who := cmp.Or(formatAckBlockingPolicies(t), "a policy")
+	return who + " withheld or delayed the acknowledgement, or changed it to Release"
 }
 
 // findLostOrRepeatedRecords returns a finding for each topic with records that are Lost, or Repeated.
@@ -112,7 +109,7 @@ func newLostOrRepeatedFinding(
 	})
 	for _, cause := range largestFirst {
 		text := describeCause(t, cause)
-		f.addEvidence("%s: %s (held by %s).",
+		f.addEvidence("%s: %s (delivered to %s).",
 			english.GroupedCount(f.Causes[cause], "record"), text, formatTopHolders(v, causes[cause]))
 		if latest := byCause[cause].Latest; f.Example == nil && cause != ledger.CauseSessionClosed {
 			f.Example = latest.Partition.Record(latest.Offset)
@@ -132,20 +129,20 @@ func newLostOrRepeatedFinding(
 		f.Offset = &all.Latest.Offset
 	}
 
-	records := english.GroupedCount(all.Records, "record") + " of " + displayName(t.Title())
+	records := english.GroupedCount(all.Records, "record") + " in " + topicName(t.Title())
 	if kind == Repeated {
 		if f.Causes[ledger.CauseEndNotLogged] == all.Records { // the missing event may be a Release
 			f.Basis = Inferred
 		}
-		f.Text = fmt.Sprintf("%s %s redelivered without a Release, and may have been processed twice.",
-			records, english.OneOrMany(all.Records, "was", "were"))
+		f.Text = fmt.Sprintf("%s may have been processed twice: %s redelivered without a Release.",
+			records, english.OneOrMany(all.Records, "it was", "they were"))
 		return f
 	}
 
 	f.Text = fmt.Sprintf("%s will not be redelivered, and %s no dead letter from ackproxy.",
 		records, english.OneOrMany(all.Records, "has", "have"))
 	f.Details = describeDiscardedOrReplayedLosses(v, t)
-	f.Advice = replayAdvice(v) + " The broker's own dead-letter queue may also have them."
+	f.Advice = replayAdvice(v) + " If the broker's own dead-letter queue is enabled, it may have these records."
 
 	if f.Causes[ledger.CauseDeliveryLimit]+f.Causes[ledger.CauseAcceptedLate]+f.Causes[ledger.CauseEndNotLogged] > 0 {
 		f.Basis = Inferred // no broker reports that it archives a record
@@ -154,25 +151,28 @@ func newLostOrRepeatedFinding(
 	switch {
 	case f.Causes[ledger.CauseRejected] == 0:
 	case t.Breaker.Passed && t.Breaker.Last >= v.From:
-		f.Advice += " The open breaker of dlq has let Rejects pass, as open: pass asks."
+		f.Advice += " The dlq policy's circuit breaker was open, and let Rejects through without dead letters (its " +
+			"setting open: pass)."
 	default:
-		f.Advice += " With the policy dlq, ackproxy keeps rejected records."
+		f.Advice += " To keep rejected records in future, use ackproxy's dlq policy."
 	}
 
 	if f.Causes[ledger.CauseAcceptedLate] > 0 {
-		f.Advice += " Records that were accepted late have been processed: do not run them again."
+		f.Advice += " Records with a late Accept have already been processed: do not replay those."
 	}
 	if f.Causes[ledger.CauseTopicDeleted] > 0 {
 		f.Basis = Inferred
 		f.Advice = "The records that the group had not reached are gone, too. Only their producers can tell how many, and send them again."
 	}
 	if f.Causes[ledger.CauseEndNotLogged] > 0 {
-		f.addEvidence("A missing audit event may be an Accept, so the balance has those records as unknown.")
+		f.addEvidence("Where no outcome was logged, the record may have been accepted. " +
+			"So Accounting counts those records as unknown, not as lost.")
 	}
 
 	if all.AssumedLimit > 0 {
 		f.Evidence = append(f.Evidence,
-			fmt.Sprintf("The delivery limit of %d is an assumption: set audit.delivery_limits if the group has another.",
+			fmt.Sprintf("This assumes a delivery limit of %d. If the group has another limit, set "+
+				"audit.delivery_limits in the proxy's configuration.",
 				all.AssumedLimit))
 	}
 	return f
@@ -197,9 +197,10 @@ func describeDiscardedOrReplayedLosses(v *ledger.View, t *ledger.Topic) (sentenc
 }
 
 func replayAdvice(v *ledger.View) string {
-	const advice = "They can be replayed from their topic until its retention ends, but the work may already have been done."
+	const advice = "The records can be replayed from their topic until its retention removes them, but some may " +
+		"already have been processed."
 	if !v.KnowsReplays() {
-		return advice + " Whether they were replayed is known only to a report that can read the redrive history."
+		return advice + ` Not checked for earlier replays: that needs the brokers, and Read on topic "ackproxy-redrive.history".`
 	}
 	return advice
 }
@@ -223,14 +224,14 @@ func formatTopHolders(v *ledger.View, clients map[*ledger.Client]*ledger.Total) 
 	var names []string
 	for i, c := range all[:min(len(all), named)] {
 		if i > 0 && c.ID == all[0].ID && c.ID != "" {
-			names = append(names, "on "+displayName(c.Proxy))
+			names = append(names, "on "+english.Quote(c.Proxy))
 			continue
 		}
 		names = append(names, clientDisplayName(v, c.ClientKey))
 	}
 
 	if len(all) > named {
-		names = append(names, english.GroupedCount(int64(len(all)-named), "other"))
+		names = append(names, english.GroupedCount(int64(len(all)-named), "other client"))
 	}
-	return joinWithAnd(names)
+	return english.JoinWithAnd(names)
 }

@@ -41,7 +41,8 @@ func checkRefusedLookalikeClients(v *ledger.View, t *ledger.Topic) (all ruleResu
 		workHasStopped := served < r.From || r.To.Sub(served) >= micros.Minute
 		if looksLikeMember && !isTransientErrorCode(r.Code) && workHasStopped {
 			all.inconclusiveReasons = append(all.inconclusiveReasons,
-				describeRefusals(r)+" They had the client id of a member, and nothing has been delivered since.")
+				describeRefusals(r)+" The requests had the client id of a group member, and nothing has been "+
+					"delivered since.")
 		}
 	}
 	return all
@@ -85,21 +86,21 @@ func findRefusedRequests(v *ledger.View) (all []Finding) {
 }
 
 func describeRefusals(r *ledger.Refusals) string {
-	what := english.GroupedCount(r.Count, "acknowledgement")
+	what := english.GroupedCount(r.Count, "acknowledgement request")
 	if r.API != "" {
-		what = english.GroupedCount(r.Count, displayName(r.API)+" request")
+		what = english.GroupedCount(r.Count, bareName(r.API)+" request")
 	}
 	if r.Topic != "" {
-		what += " for " + displayName(r.Topic)
+		what += " for " + topicName(r.Topic)
 	}
 	return fmt.Sprintf("The brokers refused %s with %s.", what, formatBrokerError(r.ErrorName, r.Message))
 }
 
 func formatBrokerError(errorName, message string) string {
 	if message == "" {
-		return displayName(errorName)
+		return bareName(errorName)
 	}
-	return fmt.Sprintf("%s (%.300q)", displayName(errorName), message)
+	return fmt.Sprintf("%s (%.300q)", bareName(errorName), message)
 }
 
 func describeRefusedClients(v *ledger.View, r *ledger.Refusals) string {
@@ -108,9 +109,9 @@ func describeRefusedClients(v *ledger.View, r *ledger.Refusals) string {
 		clients = append(clients, clientDisplayName(v, c))
 	}
 	slices.Sort(clients)
-	text := "Among the senders: " + joinWithAnd(clients)
+	text := "The senders include " + english.JoinWithAnd(clients)
 	if r.Principal != "" {
-		text += ", as " + displayName(r.Principal)
+		text += ", with " + english.Named("principal", r.Principal)
 	}
 	return text + "."
 }
@@ -134,8 +135,8 @@ func unconfirmedRefusalNotes(v *ledger.View) (notes []string) {
 					"Other clients were refused, too: --group NAME shows the refused clients of a group.")
 			}
 			notes = append(notes,
-				fmt.Sprintf("For group %s, from %s to %s: %s %s Nothing confirms that they belong to the group.",
-					displayName(group), formatTimeOfDay(r.From), formatTimeOfDay(r.To), describeRefusals(r),
+				fmt.Sprintf("For %s, from %s to %s: %s %s Nothing confirms that these clients belong to the group.",
+					groupName(group), formatTimeOfDay(r.From), formatTimeOfDay(r.To), describeRefusals(r),
 					describeRefusedClients(v, r)))
 		}
 	}
@@ -150,6 +151,7 @@ func describeLatestRefusedAck(t *ledger.Topic, since micros.Time) []string {
 	if r.At == 0 || r.At < since {
 		return nil
 	}
-	return []string{fmt.Sprintf("At %s, the broker refused an acknowledgement of the type %s that came in time: %s.",
-		formatTimeOfDay(r.At), displayName(r.AckType), formatBrokerError(r.ErrorName, r.Message))}
+	return []string{fmt.Sprintf("At %s, the broker refused an acknowledgement (%s), although the lock had not "+
+		"expired: %s.",
+		formatTimeOfDay(r.At), ackTypeName(r.AckType), formatBrokerError(r.ErrorName, r.Message))}
 }

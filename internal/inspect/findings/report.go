@@ -149,9 +149,9 @@ type Finding struct {
 
 	// Or names the other suspect, if a pod was alone on a partition: that partition for Outlier, and else the pod.
 	Or string `json:"or,omitempty"`
-	// ShortOr is Or without the name of a lone proxy.
-	ShortOr string         `json:"-"`
-	Example *ledger.Record `json:"example,omitempty"` // a record whose history shows the problem
+	// OrClient is the pod that Or names, for other kinds than Outlier.
+	OrClient ledger.ClientKey `json:"-"`
+	Example  *ledger.Record   `json:"example,omitempty"` // a record whose history shows the problem
 	// for Repeated, Lost, Unseen, Broker, Slow, Behind and Limited, in records
 	Causes map[ledger.Cause]int64 `json:"causes,omitempty"`
 

@@ -24,7 +24,7 @@ type selectorKind struct {
 var memberIDSelector = selectorKind{
 	key:     "member",
 	valueOf: func(m *ledger.Member) string { return m.ID },
-	caveat:  "The member gets another id when it restarts, and the rule then no longer applies.",
+	caveat:  "The rule matches the member id, so it no longer applies once the consumer restarts.",
 }
 
 // selectorKinds has the ways to select a member. Those that outlast a restart come first.
@@ -32,7 +32,8 @@ var selectorKinds = []selectorKind{
 	{key: "proxy", valueOf: func(m *ledger.Member) string { return m.Client.Proxy }, perSidecar: true},
 	{key: "client_id", valueOf: func(m *ledger.Member) string { return m.Client.ID }, perSidecar: true},
 	{key: "client_id", valueOf: func(m *ledger.Member) string { return m.Client.ID }},
-	{key: "source", valueOf: remoteAddressOf, caveat: "Another pod may get this address later."},
+	{key: "source", valueOf: remoteAddressOf,
+		caveat: "The rule matches an IP address, which another pod may get later."},
 	{key: "principal", valueOf: func(m *ledger.Member) string { return m.Principal }},
 	memberIDSelector,
 }

@@ -22,6 +22,7 @@ func (a *Analyzer) Series(group string) *timeline.Series {
 	}
 
 	s := v.TimelineOf(topics)
+	s.SetTitles()
 	addContext := func(format string, items []string) {
 		if len(items) > 0 {
 			s.Context = append(s.Context, fmt.Sprintf(format, strings.Join(items, "; ")))
@@ -30,7 +31,7 @@ func (a *Analyzer) Series(group string) *timeline.Series {
 
 	if slices.ContainsFunc(s.Rows, func(r timeline.Row) bool { return r.Is(timeline.EmptyFetches) }) {
 		s.Context = append(s.Context,
-			"Empty fetches count after 10 s without records, and reach the log up to a minute late.")
+			"Empty fetches are counted only after 10 s without records, and are logged up to a minute late.")
 	}
 
 	clients := groupedNames{}
@@ -41,8 +42,9 @@ func (a *Analyzer) Series(group string) *timeline.Series {
 		}
 	}
 
-	addContext("Clients: %s.", clients.formatGroups())
-	addContext("Other groups that read its topics: %s.", otherGroupsReadingTopics(v, topics).formatGroups())
+	addContext("Client libraries and principals: %s.", clients.formatGroups())
+	addContext("Other groups that read the same topics, with their client ids: %s.", otherGroupsReadingTopics(v,
+		topics).formatGroups())
 	g := v.BrokerGroup(topics[0])
 	if g == nil {
 		return s
@@ -50,11 +52,14 @@ func (a *Analyzer) Series(group string) *timeline.Series {
 
 	members := groupedNames{}
 	for _, m := range g.Members {
-		what := "subscribed to " + quoteIfUnprintable(cmp.Or(joinFirstFew(m.Subscribed), "nothing"))
+		what := "subscribed to nothing"
+		if len(m.Subscribed) > 0 {
+			what = "subscribed to " + topicNames(m.Subscribed)
+		}
 		if len(m.Assigned) == 0 {
 			what += ", without a partition"
 		}
-		members.add(what, displayName(m.ClientID))
+		members.add(what, english.Named("client", m.ClientID))
 	}
 
 	addContext("The brokers list "+english.GroupedCount(int64(len(g.Members)), "member")+": %s.",
@@ -62,7 +67,7 @@ func (a *Analyzer) Series(group string) *timeline.Series {
 	addContext("Settings of the group: %s.", formatSettings(g.Config))
 	for _, t := range topics {
 		if settings := formatSettings(v.Brokers.Topics[t.Name]); settings != nil && !v.Deleted[t] {
-			addContext("Settings of %s.", []string{displayName(t.Name) + ": " + strings.Join(settings, "; ")})
+			addContext("Settings of %s.", []string{topicName(t.Name) + ": " + strings.Join(settings, "; ")})
 		}
 		s.Context = slices.Concat(s.Context, describeUnloggedMembers(v, t, g), describeDownBrokers(v, t))
 	}
@@ -75,13 +80,13 @@ func otherGroupsReadingTopics(v *ledger.View, topics []*ledger.Topic) groupedNam
 	for _, t := range topics {
 		for r := range v.Readers {
 			if r.TopicID == t.ID {
-				all.add(displayName(r.Group), displayName(r.ClientID))
+				all.add(english.Quote(r.Group), english.Quote(r.ClientID))
 			}
 		}
 
 		for _, g := range v.GroupsByName {
 			for _, s := range v.Series[g.Topics[t.ID]] {
-				all.add(displayName(g.Name), displayName(s.Member.Client.ID))
+				all.add(english.Quote(g.Name), english.Quote(s.Member.Client.ID))
 			}
 		}
 
@@ -90,14 +95,14 @@ func otherGroupsReadingTopics(v *ledger.View, topics []*ledger.Topic) groupedNam
 			for group, g := range groups {
 				for _, m := range g.Members {
 					if slices.Contains(m.Subscribed, t.Name) {
-						all.add(displayName(group), displayName(m.ClientID))
+						all.add(english.Quote(group), english.Quote(m.ClientID))
 					}
 				}
 			}
 		}
 	}
 
-	delete(all, displayName(topics[0].Group.Name))
+	delete(all, english.Quote(topics[0].Group.Name))
 	return all
 }
 

@@ -202,7 +202,8 @@ func collectReportNotes(v *ledger.View) []string {
 
 	var outage *ledger.SharedOutage // the latest without a finding
 	for _, t := range v.Topics() {
-		notes = append(notes, policyNotes(t.Group.Name, t.Title(), t.PolicyCounts(), v.RuleNote)...)
+		notes = append(notes, policyNotes(topicName(t.Title())+" ("+groupName(t.Group.Name)+")", t.PolicyCounts(),
+			v.RuleNote)...)
 		for _, o := range v.Failures[t].Outages {
 			if o.Stalled.To == 0 && (outage == nil || o.From > outage.From) {
 				outage = &o
@@ -216,8 +217,9 @@ func collectReportNotes(v *ledger.View) []string {
 
 		if late > 0 {
 			notes = append(notes,
-				fmt.Sprintf("%s of %s in group %s got a dead letter although a member had finished the work and accepted late. A redrive runs that work again.",
-					english.GroupedCount(late, "record"), displayName(t.Title()), displayName(t.Group.Name)))
+				fmt.Sprintf("%s in %s (%s) got a dead letter, although a consumer had finished processing and sent "+
+					"a late Accept. A redrive would repeat that processing.",
+					english.GroupedCount(late, "record"), topicName(t.Title()), groupName(t.Group.Name)))
 		}
 	}
 
@@ -228,7 +230,8 @@ func collectReportNotes(v *ledger.View) []string {
 	notes = append(notes, unconfirmedGapNotes(v)...)
 	if unseen := v.UnseenDeliveries(); unseen > 0 {
 		notes = append(notes,
-			fmt.Sprintf("%s %s redelivered after a delivery that is not in these logs, so the cause is unknown. A proxy's log may be missing, or a broker responded to a member that had just left.",
+			fmt.Sprintf("%s %s redelivered, but the earlier delivery is not in these logs, so the cause is unknown. "+
+				"A proxy's log may be missing, or a broker delivered to a member that had just left.",
 				english.GroupedCount(unseen, "record"), english.OneOrMany(unseen, "was", "were")))
 	}
 	return notes

@@ -15,9 +15,22 @@ import (
 	"github.com/ackproxy/ackproxy/internal/util/micros"
 )
 
-// displayName returns a name that a client has chosen, for use in a sentence. It is quoted if it could pass for
-// something else there.
-func displayName(text string) string {
+// maxListedNames is how many names a sentence lists.
+const maxListedNames = 4
+
+func topicName(name string) string { return english.Named("topic", name) }
+
+func groupName(name string) string { return english.Named("group", name) }
+
+func topicNames(names []string) string { return english.NamedList("topic", names, maxListedNames) }
+
+func proxyNames(names []string) string { return english.NamedList("proxy", names, maxListedNames) }
+
+func sortedKeys(set map[string]bool) []string { return slices.Sorted(maps.Keys(set)) }
+
+// bareName returns a name that stands without quotes: that of a record, a request or an error, or a name in a field.
+// It is quoted only if it could pass for something else.
+func bareName(text string) string {
 	const longest = 300 // Kafka's own names have 249 characters at most
 	if len(text) > longest {
 		text = strings.ToValidUTF8(text[:longest], "") + "..."
@@ -61,6 +74,9 @@ func FormatDuration(d time.Duration) string {
 	}
 }
 
+// ackTypeName returns a type of acknowledgement as Kafka's clients write it, as in "Release".
+func ackTypeName(name string) string { return english.Capitalize(bareName(name)) }
+
 func formatMicros(d micros.Duration) string { return FormatDuration(d.Std()) }
 
 // formatPercent returns a share, as in "25 %". Only nothing is 0 %, and only all is 100 %.
@@ -74,51 +90,32 @@ func formatPercent(share float64) string {
 	return fmt.Sprintf("%.0f %%", share*100)
 }
 
-// joinWithAnd joins phrases, as in "a, b and c".
-func joinWithAnd(phrases []string) string {
-	if len(phrases) < 2 {
-		return strings.Join(phrases, "")
-	}
-	last := len(phrases) - 1
-	return strings.Join(phrases[:last], ", ") + " and " + phrases[last]
-}
-
-// joinFirstFew is like joinWithAnd, but ends a long list with "and N others".
+// joinFirstFew is like english.JoinWithAnd, but ends a long list with "and N others".
 func joinFirstFew(phrases []string) string {
 	const maxItems = 4
 	if len(phrases) > maxItems {
 		phrases = append(phrases[:maxItems-1:maxItems-1], english.GroupedCount(int64(len(phrases)-maxItems+1), "other"))
 	}
-	return joinWithAnd(phrases)
+	return english.JoinWithAnd(phrases)
 }
 
-// clientDisplayName names a client in a sentence.
+// clientDisplayName names a client in a sentence. Without an id, it stands for all clients of the proxy.
 func clientDisplayName(v *ledger.View, c ledger.ClientKey) string {
-	if v.LoneProxy && c.ID != "" {
-		return displayName(c.ID)
+	switch {
+	case c.ID == "":
+		return "the consumer behind " + english.Named("proxy", c.Proxy)
+	case v.LoneProxy:
+		return english.Named("client", c.ID)
 	}
-	return clientNameWithProxy(c)
+	return english.Named("client", c.ID) + " on " + english.Quote(c.Proxy)
 }
 
 // clientNameWithProxy identifies a client in a field, whose value must not depend on the number of proxies.
 func clientNameWithProxy(c ledger.ClientKey) string {
 	if c.ID == "" {
-		return displayName(c.Proxy)
+		return bareName(c.Proxy)
 	}
-	return displayName(c.ID) + " on " + displayName(c.Proxy)
-}
-
-// sortedDisplayNames returns the keys of a set for a sentence.
-func sortedDisplayNames(set map[string]bool) []string {
-	return displayNames(slices.Sorted(maps.Keys(set)))
-}
-
-// displayNames returns names for a sentence.
-func displayNames(texts []string) (all []string) {
-	for _, text := range texts {
-		all = append(all, displayName(text))
-	}
-	return all
+	return bareName(c.ID) + " on " + bareName(c.Proxy)
 }
 
 // presentOrPast returns the words for what goes on, or for what has ended.

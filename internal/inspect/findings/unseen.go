@@ -11,15 +11,22 @@ import (
 	"github.com/ackproxy/ackproxy/internal/util/micros"
 )
 
-// unknownHoleExplanations says, for the kinds that are unknown, why they are, and what it would take.
+// unknownHoleExplanations says, for the kinds that are unknown, why they are, and what it would take. Each text has a
+// place for the number of offsets.
 var unknownHoleExplanations = map[ledger.HoleKind]string{
-	ledger.HoleOtherProxy:  "are not in this proxy's log, and may be in another's. Read the logs of all proxies, or the audit topic",
-	ledger.HoleOffline:     "may be in audit events that cannot be read now: see log_incomplete",
-	ledger.HoleBroker:      "were passed while the brokers failed. A response may have been lost",
-	ledger.HoleLate:        "were passed seconds ago, and no audit event has them yet. Look again in a minute",
-	ledger.HoleMaybeEmpty:  "are in no log. They may be aborted or compacted records, or may have bypassed the proxies: only reading the topic can tell",
-	ledger.HoleUnannounced: "are in no acknowledgement, and the log has no share.acquire events",
-	ledger.HoleOutsideLog:  "were passed at a time that these logs may not cover. Give the newest logs of all proxies, and check that every member uses one",
+	ledger.HoleOtherProxy: "This proxy's log has no delivery of %s, which another proxy may have delivered. " +
+		"Read the logs of all proxies, or the audit topic",
+	ledger.HoleOffline: "The deliveries of %s may be in audit events that cannot be read now. See LOG INCOMPLETE",
+	ledger.HoleBroker: "The group moved past %s during a broker failure, with no delivery in the log. " +
+		"A broker's response may have been lost",
+	ledger.HoleLate: "The group moved past %s seconds ago, and no audit event shows the delivery yet. " +
+		"Look again in a minute",
+	ledger.HoleMaybeEmpty: "No log has a delivery of %s. Such offsets may be aborted or compacted records, or a " +
+		"member may have bypassed the proxies: only reading the topic can tell",
+	ledger.HoleUnannounced: "No acknowledgement covers %s, and this log does not record deliveries (share.acquire " +
+		"events)",
+	ledger.HoleOutsideLog: "The group moved past %s at a time that these logs may not cover. " +
+		"Check that the newest logs of all proxies are included, and that every member uses a proxy",
 }
 
 // findRecordsPassedWithoutDelivery returns the finding for the records of a topic that the group has passed without a
@@ -61,15 +68,16 @@ func findRecordsPassedWithoutDelivery(v *ledger.View, t *ledger.Topic) ruleResul
 	}
 
 	f.span = spanOfEvents(v, t, since, last, places)
-	f.Text = fmt.Sprintf("The group has passed %s of %s without a delivery in these logs.",
-		english.GroupedCount(f.Records, "record"), displayName(t.Title()))
-	f.Evidence = []string{fmt.Sprintf("They are in %s, the first at %s.",
-		english.GroupedCount(places, "range"), displayName(f.Example.String()))}
-	f.Advice = "Check that you have given the logs of all proxies. A member without a proxy, a reset of the group's offsets, retention and lost responses leave such holes, too."
+	f.Text = fmt.Sprintf("The group has moved past %s in %s, but these logs show no delivery of them.",
+		english.GroupedCount(f.Records, "record"), topicName(t.Title()))
+	f.Evidence = []string{fmt.Sprintf("The records are in %s of offsets. The first record is %s.",
+		english.GroupedCount(places, "range"), bareName(f.Example.String()))}
+	f.Advice = "Check that the logs of all proxies are included. Other possible causes: a member that bypasses the " +
+		"proxies, a reset of the group's offsets, retention, or lost broker responses."
 
 	if n := f.Causes[ledger.CauseDeleted]; n > 0 {
 		f.Evidence = append(f.Evidence,
-			fmt.Sprintf("The topic no longer has %s of them: retention or an administrator has deleted them.",
+			fmt.Sprintf("The topic no longer has %s of these records: retention or an administrator has deleted them.",
 				english.GroupDigits(n)))
 	}
 
@@ -79,21 +87,21 @@ func findRecordsPassedWithoutDelivery(v *ledger.View, t *ledger.Topic) ruleResul
 
 	switch g := v.BrokerGroup(t); {
 	case g == nil && v.TopicConfigs != nil:
-		f.addEvidence("Without --until, the brokers can tell whether the topic still has them.")
+		f.addEvidence("To check whether the topic still has these records, leave out --until.")
 	case g == nil:
-		f.Evidence = append(f.Evidence, "With --upstream, the brokers can tell whether the topic still has them.")
+		f.Evidence = append(f.Evidence, "To check whether the topic still has these records, add --upstream HOST:PORT.")
 	case f.Causes[ledger.CauseNotLogged] == 0:
-		f.Text = fmt.Sprintf("%s of %s %s deleted without a delivery in these logs.",
-			english.GroupedCount(f.Records, "record"), displayName(t.Title()),
+		f.Text = fmt.Sprintf("%s in %s %s deleted, and these logs show no delivery before that.",
+			english.GroupedCount(f.Records, "record"), topicName(t.Title()),
 			english.OneOrMany(f.Records, "was", "were"))
-		f.Advice = "Unless a log is missing, the group has never received them."
+		f.Advice = "Unless a log is missing, the group has never received these records."
 	default:
 		f.Evidence = append(f.Evidence, describeUnloggedMembers(v, t, g)...)
 		if slices.ContainsFunc(v.Accounts[t], func(account *ledger.Account) bool {
 			return account.Broker != nil && account.Broker.Log != nil
 		}) {
 			f.Evidence = append(f.Evidence,
-				fmt.Sprintf("The topic still has %s of them, so retention is not the cause.",
+				fmt.Sprintf("The topic still has %s of these records, so retention is not the cause.",
 					english.GroupDigits(f.Causes[ledger.CauseNotLogged])))
 		}
 	}
@@ -111,7 +119,8 @@ func describeUnloggedMembers(v *ledger.View, t *ledger.Topic, g *sharelag.Group)
 	var names []string
 	for _, m := range g.Members {
 		if !logged[m.ID] && len(m.Assigned[t.Name]) > 0 {
-			names = append(names, displayName(m.ClientID)+" at "+displayName(cmp.Or(m.Host, "an omitted address")))
+			names = append(names, english.Named("client", m.ClientID)+" at "+bareName(cmp.Or(m.Host,
+				"an omitted address")))
 		}
 	}
 

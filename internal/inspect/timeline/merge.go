@@ -116,7 +116,7 @@ func mergeSimilarRows(section []Row) (merged []Row) {
 
 		if len(merged) == maxRows-1 && len(section) > 1 {
 			others := mergeRows(section)
-			others.Label = fmt.Sprintf("%d others, not alike", len(section))
+			others.Label = fmt.Sprintf("%d others (mixed)", len(section))
 			return append(merged, others)
 		}
 		if len(alike) > 0 {
@@ -219,13 +219,10 @@ func mergeRows(rows []Row) Row {
 	for _, r := range rows {
 		joined.subjects = append(joined.subjects, r.subjects...)
 		oneBroker = oneBroker && r.subjects[0].Broker == first.Broker
-		label := r.Label
-		if of := r.subjects[0]; of.Topic != "" && of.Topic == first.Topic && of.Partition != first.Partition {
-			label = fmt.Sprint(of.Partition)
-		} else if of.Topic != "" {
-			label = fmt.Sprint(r.topicName, "/", of.Partition)
-		}
-		labels = append(labels, label)
+		labels = append(labels, r.Label)
+	}
+	if first.Topic != "" {
+		labels = partitionLabels(rows)
 	}
 
 	const longestList = 32
@@ -238,4 +235,24 @@ func mergeRows(rows []Row) Row {
 		joined.Label += fmt.Sprintf(" (broker %d)", first.Broker)
 	}
 	return joined
+}
+
+// partitionLabels returns a label for each topic of some rows, as in "orders/0,3".
+func partitionLabels(rows []Row) (labels []string) {
+	const maxListed = 8
+	for len(rows) > 0 {
+		var numbers []string
+		first := rows[0]
+		for ; len(rows) > 0 && rows[0].subjects[0].Topic == first.subjects[0].Topic; rows = rows[1:] {
+			numbers = append(numbers, fmt.Sprint(rows[0].subjects[0].Partition))
+		}
+
+		numbers = slices.Compact(numbers)
+		if len(numbers) > maxListed {
+			labels = append(labels, fmt.Sprintf("%s (%d partitions)", first.topicName, len(numbers)))
+		} else {
+			labels = append(labels, first.topicName+"/"+strings.Join(numbers, ","))
+		}
+	}
+	return labels
 }

@@ -25,6 +25,7 @@ type Series struct {
 type Row struct {
 	Name   string   `json:"name"`
 	Detail string   `json:"detail,omitempty"`
+	Title  string   `json:"title"` // Name and Detail for a person
 	By     string   `json:"by,omitempty"`
 	Label  string   `json:"label,omitempty"`
 	Values []*int64 `json:"values"` // nil where nothing was recorded
@@ -165,6 +166,13 @@ func (s *Series) WithoutProxyNames() *Series {
 		short.Rows[i].Label = short.Rows[i].shortLabel
 	}
 	return &short
+}
+
+// SetTitles gives each row its Title, once the details are complete.
+func (s *Series) SetTitles() {
+	for i := range s.Rows {
+		s.Rows[i].Title = s.Rows[i].title()
+	}
 }
 
 // Is reports whether the row has a measure.

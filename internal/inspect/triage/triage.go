@@ -290,17 +290,9 @@ func (g *Group) beganInPeriod(f *findings.Finding, r *findings.Report) bool {
 // describeCause returns what tells a finding from others of its kind.
 func describeCause(f *findings.Finding) string {
 	if f.Or != "" {
-		return describeMainSuspect(f, true) + " or " + f.Or
+		return describeMainSuspect(f) + " or " + f.Or
 	}
-	return describeMainSuspect(f, true)
-}
-
-// ShortCause is like Group.Cause, without the name of a lone proxy.
-func ShortCause(f *findings.Finding, hasLoneProxy bool) string {
-	if f.Or != "" {
-		return describeMainSuspect(f, !hasLoneProxy) + " or " + f.ShortOr
-	}
-	return describeMainSuspect(f, !hasLoneProxy)
+	return describeMainSuspect(f)
 }
 
 // LargestCause returns the cause with the most records, or "" if the finding has none.
@@ -312,7 +304,7 @@ func LargestCause(f *findings.Finding) ledger.Cause {
 	return slices.MaxFunc(causes, func(a, b ledger.Cause) int { return cmp.Compare(f.Causes[a], f.Causes[b]) })
 }
 
-func describeMainSuspect(f *findings.Finding, namesProxy bool) string {
+func describeMainSuspect(f *findings.Finding) string {
 	switch {
 	case f.Error != "":
 		return f.Error
@@ -325,8 +317,7 @@ func describeMainSuspect(f *findings.Finding, namesProxy bool) string {
 		return strings.TrimSpace(words + " " + f.LimitedBy)
 	case f.Kind == findings.Blocked, f.Kind == findings.Poison:
 		return f.Example.String()
-	case f.Proxy != "" && f.ClientID != "" && !namesProxy:
-		return f.ClientID
+
 	case f.Proxy != "" && f.ClientID != "":
 		return f.ClientID + " on " + f.Proxy
 	case f.Partition != nil:

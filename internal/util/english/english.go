@@ -1,4 +1,4 @@
-// Package english formats numbers with their nouns, for messages. Start with [Count].
+// Package english formats numbers and names with their nouns, for messages. Start with [Count] and [Named].
 package english
 
 import (

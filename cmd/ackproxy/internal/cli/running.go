@@ -5,13 +5,13 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/suggest"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
+	"github.com/ackproxy/ackproxy/internal/inspect/findings"
 	"github.com/ackproxy/ackproxy/internal/inspect/source"
 	"github.com/ackproxy/ackproxy/internal/settings"
 )
@@ -57,16 +57,16 @@ func (in LogInput) DescribeScope(cmd *cobra.Command, period string) Scope {
 		return Scope{}
 	}
 	if r.Files != nil {
-		return Scope{Sentence: fmt.Sprintf("Read the proxy's files %s*%s.", term.Visible(r.Files[0]), period)}
+		return Scope{Sentence: fmt.Sprintf("Source: the proxy's audit files %s*%s.", term.Visible(r.Files[0]), period)}
 	}
 
-	seen := "Read only the proxy's memory, which has " +
-		r.Last.Sub(r.First).Round(100*time.Millisecond).String() + " of its log"
+	seen := "Source: the proxy's memory only (" + findings.FormatDuration(r.Last.Sub(r.First)) + " of events"
 	if r.FromStart {
 		seen += ", since its start"
 	}
+	seen += ")"
 	if r.FilesErr != nil {
-		seen += " (" + term.Visible(r.FilesErr.Error()) + ")"
+		seen += ". Its files were not read: " + term.Visible(r.FilesErr.Error())
 	}
 
 	var flags []string
@@ -85,12 +85,12 @@ func (in LogInput) DescribeScope(cmd *cobra.Command, period string) Scope {
 		}
 	case len(r.Sinks.Files) > 0:
 		return Scope{
-			Sentence: seen + ". For more history, run this where its files can be read:",
+			Sentence: seen + ". For more history, run this where the proxy's audit files can be read:",
 			Command:  suggest.Command(append(words, r.Sinks.Files[0])...) + "*",
 		}
 	}
 	return Scope{
-		Sentence: seen + ". For more history, name its audit files or its saved output:",
+		Sentence: seen + ". For more history, name the proxy's audit files or its saved output:",
 		Command:  suggest.Command(append(words, "FILE")...),
 	}
 }

@@ -49,7 +49,7 @@ func lagText(d *document) string {
 	if oldest.OldestWaitingMs > 0 {
 		text += "; the oldest record has waited at least " + formatMillis(float64(oldest.OldestWaitingMs))
 		if len(d.Groups) > 1 {
-			text += ", in " + term.Visible(oldest.Group)
+			text += ", in " + english.Named("group", oldest.Group)
 		}
 	}
 	return text + "."
@@ -82,5 +82,5 @@ func formatSumWithTopGroup(d *document, byGroup map[string]int64) string {
 	}
 
 	return fmt.Sprintf("%s (%s in %s)",
-		english.GroupDigits(sum), english.GroupDigits(byGroup[topGroup]), term.Visible(topGroup))
+		english.GroupDigits(sum), english.GroupDigits(byGroup[topGroup]), english.Named("group", topGroup))
 }

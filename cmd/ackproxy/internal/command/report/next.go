@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -71,14 +70,16 @@ func deadLetterNote(cmd *cobra.Command, r *findings.Report) string {
 		return ""
 	}
 
-	subject := fmt.Sprintf("the %s of %s", english.GroupedCount(records, "new dead letter"), joinFirstNames(groups))
+	subject := fmt.Sprintf("the %s of %s", english.GroupedCount(records, "new dead letter"), joinFirstNames("group",
+		groups))
 	args := []string{"dlq", "inspect"}
 	switch {
 	case suggest.ViaKubectl(): // the plugin finds the brokers
 	case cli.NamesCluster(cmd):
 		args = append(args, cli.ConnectionFlags(cmd, "config", "from", "upstream", "source")...)
 	default:
-		return "ackproxy dlq inspect shows " + subject + ". It needs the proxy's -c, or --bootstrap-server."
+		return "To see " + subject +
+			", run ackproxy dlq inspect with -c (the proxy's configuration) or --bootstrap-server."
 	}
 	return "To see " + subject + ":\n" + suggest.Command(args...)
 }
@@ -147,11 +148,11 @@ func (o *options) explainEmptyReport(a *analysis) string {
 		return nothing +
 			"there is no log, and the brokers list no such topic of a share group that this user may describe."
 	case o.group != "" && len(a.groups) > 0 && !a.groups[o.group]:
-		return fmt.Sprintf(nothing+"the log has no deliveries to the group %s. It has %s.",
-			strconv.Quote(o.group), joinFirstNames(a.groups))
+		return fmt.Sprintf(nothing+"the log has no deliveries to group %s. It has deliveries to %s.",
+			english.Quote(o.group), joinFirstNames("group", a.groups))
 	case o.topic != "" && len(a.topics) > 0 && !a.topics[o.topic]:
-		return fmt.Sprintf(nothing+"the log has no deliveries from the topic %s. It has %s.",
-			strconv.Quote(o.topic), joinFirstNames(a.topics))
+		return fmt.Sprintf(nothing+"the log has no deliveries from topic %s. It has deliveries from %s.",
+			english.Quote(o.topic), joinFirstNames("topic", a.topics))
 	case o.inTopic, o.readsProxyFiles() && a.first.Before(a.since):
 		return fmt.Sprintf(nothing+"the log has no deliveries since %s. --since looks further back.",
 			a.since.Local().Format(time.DateTime))
@@ -168,15 +169,7 @@ func (o *options) explainEmptyReport(a *analysis) string {
 }
 
 // joinFirstNames lists a few names.
-func joinFirstNames(names map[string]bool) string {
+func joinFirstNames(kind string, names map[string]bool) string {
 	const maxShown = 8
-	all := slices.Sorted(maps.Keys(names))
-	shown := all[:min(len(all), maxShown)]
-	for i := range shown {
-		shown[i] = term.Visible(shown[i])
-	}
-	if len(all) > maxShown {
-		return strings.Join(shown, ", ") + " and more"
-	}
-	return strings.Join(shown, ", ")
+	return english.NamedList(kind, slices.Sorted(maps.Keys(names)), maxShown)
 }

@@ -3,12 +3,10 @@ package report
 import (
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
-	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
 	"github.com/ackproxy/ackproxy/internal/util/english"
 )
 
@@ -59,11 +57,6 @@ func (o *options) otherGroupsLine(inReport []string) string {
 		return ""
 	}
 
-	names := strings.Join(others[:min(named, len(others))], ", ")
-	if len(others) > named {
-		names += ", ..."
-	}
-
 	return fmt.Sprintf("Not checked: %s not found in this audit log (%s). Add --all or --group NAME.",
-		english.GroupedCount(int64(len(others)), "share group"), term.Visible(names))
+		english.GroupedCount(int64(len(others)), "share group"), english.QuotedList(others, named))
 }

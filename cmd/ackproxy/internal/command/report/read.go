@@ -93,8 +93,9 @@ func (a *analysis) staleLogWarning(now time.Time) string {
 	if !isStale || !a.until.IsZero() || a.external.Brokers != nil {
 		return ""
 	}
-	return "The log has had no event for " + findings.FormatDuration(age) +
-		", and this report ends there. The queue is empty, or the consumers have stopped: --upstream tells which."
+	return "The audit log has had no event for " + findings.FormatDuration(age) +
+		", and this report ends there. Either the queue is empty, or the consumers have stopped. " +
+		"To find out which, add --upstream HOST:PORT."
 }
 
 func (o *options) readsProxyFiles() bool { return o.in.Running != nil && o.in.Running.Files != nil }
@@ -234,7 +235,8 @@ func (o *options) markIfProxyBufferMissesPeriod(a *analysis) {
 	if !hasOnlyRecentEvents || r.First.Before(cmp.Or(a.since, time.Now().Add(-defaultPeriod))) {
 		return
 	}
-	a.external.Forgotten = "The proxy's memory has only its latest events. Only its files or its topic can tell whether records were lost before."
+	a.external.Forgotten = "The proxy's memory has only its latest events. Only its audit files or the audit topic " +
+		"can tell whether records were lost earlier."
 }
 
 func (o *options) readInput(cmd *cobra.Command, a *analysis) error {
@@ -387,7 +389,7 @@ func (o *options) analyzeAuditTopic(cmd *cobra.Command) (*analysis, error) {
 		a.external.Lacks = append(a.external.Lacks, coverage.ExpiredEvents(read.Expired))
 	}
 	if read.RunsErr != nil {
-		a.external.Unread = "Silent proxies may not be noticed: " + read.RunsErr.Error() + ". Choose a shorter time."
+		a.external.Unread = "Silent proxies may not be noticed: " + read.RunsErr.Error() + ". Select a shorter period."
 	}
 
 	if !read.End.IsZero() || len(read.Silent) > 0 {

@@ -82,19 +82,20 @@ func (o *options) describeGaps(report *findings.Report, brokersNote string) (gap
 	for _, t := range report.Topics {
 		addGap := func(offsets int64, format string) {
 			if offsets > 0 {
-				subject := fmt.Sprintf("%s of %s in group %s",
-					english.GroupedCount(offsets, "offset"), term.Visible(t.Topic), term.Visible(t.Group))
+				subject := fmt.Sprintf("%s in topic %s (group %s)",
+					english.GroupedCount(offsets, "offset"), english.Quote(t.Topic), english.Quote(t.Group))
 				gaps = append(gaps, fmt.Sprintf(format, subject))
 			}
 		}
 
 		if kind != ledger.OutcomeUnknown {
-			addGap(t.Balance.Unknown, "The end of %s is unknown. See --records unknown.")
+			addGap(t.Balance.Unknown, "The outcome of %s is unknown. See --records unknown.")
 		}
 		if kind == ledger.OutcomeLost {
 			addGap(t.Balance.Unseen, "The log has no delivery of %s. See --records unseen.")
-			addGap(t.Spooled, "The dead letters of %s are not known to have left a spool. See --records spooled.")
-			addGap(t.MaybeArchived, "The delivery limit is not known, and may have been reached by %s. See --upstream.")
+			addGap(t.Spooled, "The dead letters of %s may still be in a proxy's spool. See --records spooled.")
+			addGap(t.MaybeArchived,
+				"The delivery limit is not known, so the broker may have archived %s. See --upstream.")
 			gaps = append(gaps, t.UnlistedSkips...)
 		}
 	}

@@ -193,7 +193,7 @@ func (p *printer) printScreenWithLayout(s *screen, l layout) {
 	p.printGroupStates(s.Groups)
 
 	if l.checks {
-		p.printCheckResults(s.Topics)
+		p.printCheckResults(s.Report, s.Topics)
 	}
 	if !l.checks || len(s.Topics) > maxTopicsWithChecks {
 		p.printUncheckedTopics(s.Topics, l)
@@ -256,8 +256,8 @@ func (p *printer) printGroupStates(groups []triage.Group) {
 	}
 
 	p.printGroupNamesLine(term.Plain, "Groups with findings", troubled)
-	p.printGroupNamesLine(term.Yellow, "Records have waited long", waiting)
-	p.printGroupNamesLine(term.Green, "All ok", healthy)
+	p.printGroupNamesLine(term.Yellow, "Groups with long-waiting records", waiting)
+	p.printGroupNamesLine(term.Green, "All checks OK", healthy)
 }
 
 // printUncheckedTopics names each check that could not run, with its groups and the first reason.
@@ -275,14 +275,14 @@ func (p *printer) printUncheckedTopics(topics []findings.Topic, l layout) {
 		}
 
 		if len(reasons) > 1 && l.crowded {
-			reason = fmt.Sprintf("--all prints the %d reasons.", len(reasons))
+			reason = fmt.Sprintf("--all shows the %d reasons.", len(reasons))
 		} else if len(reasons) > 1 {
 			reason = fmt.Sprintf("First of %d reasons: %s", len(reasons), reason)
 		}
 		if len(groups) > 0 {
-			names := term.JoinFirst(slices.Sorted(maps.Keys(groups)), 3)
+			names := english.NamedList("group", slices.Sorted(maps.Keys(groups)), 3)
 			p.printWrapped(term.Yellow, "",
-				indent, fmt.Sprintf("Not checked (%s): %s. %s", underscoresToSpaces(q), names, reason))
+				indent, fmt.Sprintf("%s not checked for %s. %s", q.Label(), names, reason))
 		}
 	}
 }
@@ -299,7 +299,7 @@ func (p *printer) printLogGaps(gaps []*finding, l layout) {
 			}
 			more := english.GroupedCount(int64(len(proxies)), "more gap")
 			p.printWrapped(term.Bold, "",
-				indent, fmt.Sprintf("The audit log has %s: %s.", more, term.JoinFirst(proxies, 10)))
+				indent, fmt.Sprintf("The audit log has %s, for %s.", more, english.NamedList("proxy", proxies, 10)))
 			return
 		}
 
@@ -355,7 +355,7 @@ func (p *printer) printScreenFinding(f *finding, l layout, printed map[string]bo
 		p.printReplayCommands(f.Replay)
 	}
 	if l.evidence && f.Replay == nil && isNew(f.Next) {
-		p.printCommand("Next", f.Next)
+		p.printCommand("Inspect", f.Next)
 	}
 }
 
@@ -369,7 +369,7 @@ func (p *printer) printOmissions(s *screen, l layout) {
 	var kinds, parts []string
 	for _, kind := range findings.Kinds {
 		if n := byKind[kind]; n > 0 {
-			kinds = append(kinds, fmt.Sprintf("%d %s", n, underscoresToSpaces(kind)))
+			kinds = append(kinds, fmt.Sprintf("%d %s", n, kind.Label()))
 		}
 	}
 
@@ -377,13 +377,13 @@ func (p *printer) printOmissions(s *screen, l layout) {
 		parts = append(parts, english.GroupedCount(int64(n), "finding")+" ("+strings.Join(kinds, ", ")+")")
 	}
 	if n := len(s.remarks) - max(l.notes, s.firstEnded); n > 0 {
-		parts = append(parts, english.GroupedCount(int64(n), "ended limit"))
+		parts = append(parts, fmt.Sprint(n, english.OneOrMany(n, " ended pause or limit", " ended pauses or limits")))
 	}
 	if n := s.firstEnded - l.notes; n > 0 {
 		parts = append(parts, english.GroupedCount(int64(n), "note"))
 	}
 	if len(parts) > 0 {
-		p.printWrapped(term.Bold, "", "", "Not shown: "+strings.Join(parts, ", ")+". --all prints everything.")
+		p.printWrapped(term.Bold, "", "", "Not shown: "+strings.Join(parts, ", ")+". --all shows everything.")
 	}
 
 	if len(s.Groups) > 1 {

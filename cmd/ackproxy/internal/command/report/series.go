@@ -3,7 +3,6 @@ package report
 import (
 	"fmt"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -13,6 +12,7 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
 	"github.com/ackproxy/ackproxy/internal/inspect/findings"
 	"github.com/ackproxy/ackproxy/internal/inspect/triage"
+	"github.com/ackproxy/ackproxy/internal/util/english"
 )
 
 // addTimelines gives groups their timelines.
@@ -57,7 +57,8 @@ func (p *printer) printTimeline(g *triage.Group) {
 	step := time.Duration(s.StepMs) * time.Millisecond
 	t := table{nameColumns: 1, head: []string{""}}
 	t.title = fmt.Sprintf("Timeline of %s, %s to %s, %s per column",
-		term.Visible(g.Group), p.formatTime(s.Columns[0]), p.formatTime(s.Until), findings.FormatDuration(step))
+		english.Named("group", g.Group), p.formatTime(s.Columns[0]), p.formatTime(s.Until),
+		findings.FormatDuration(step))
 
 	for _, at := range s.Columns {
 		layout := "15:04"
@@ -69,10 +70,10 @@ func (p *printer) printTimeline(g *triage.Group) {
 		t.head = append(t.head, at.Local().Format(layout))
 	}
 
-	const nameWidth, widest = 18, 48
+	const nameWidth, widest = 20, 48
 	var section string
 	for _, r := range s.Rows {
-		name := term.Visible(strings.TrimSuffix(r.Name+": "+r.Detail, ": "))
+		name := term.Visible(r.Title)
 		label := ""
 		if r.Label != "" {
 			label = truncatedNameCell(r.Label)
@@ -101,6 +102,8 @@ func (p *printer) printTimeline(g *triage.Group) {
 	}
 
 	p.printTable(t)
+	p.printWrapped(term.Plain, "", indent,
+		"Numbers count records, unless the row names something else. A dot means that nothing was logged.")
 	for _, sentence := range s.Context {
 		p.printWrapped(term.Plain, "", indent, sentence)
 	}

@@ -52,15 +52,16 @@ func (p *printer) printGroupSummaries(d *document) {
 	}
 
 	fmt.Fprintln(p.w)
-	omitted := p.printFirstRemarks("Gap: ", gaps) + p.printFirstRemarks("Ended: ", ended) +
+	omitted := p.printFirstRemarks("Log gap: ", gaps) + p.printFirstRemarks("Ended: ", ended) +
 		p.printFirstRemarks("Note: ", d.Notes)
 	more := ""
 	if omitted > 0 {
-		more = ", and " + english.GroupedCount(int64(omitted), "more remark")
+		more = " and " + english.GroupedCount(int64(omitted), "more note")
 	}
 
 	p.printWrapped(term.Plain, "", "",
-		fmt.Sprintf("--group NAME --full prints the checks, findings and timeline of a group. --all prints all %d%s.",
+		fmt.Sprintf("This is a summary. --group NAME --full shows the checks, findings and timeline of one group. "+
+			"--all shows all %d groups%s.",
 			len(d.Groups), more))
 }
 
@@ -114,7 +115,7 @@ func (p *printer) printGroupSummary(g *triage.Group, all []finding) {
 		}
 	}
 
-	p.printCommand("Next", lead.Next)
+	p.printCommand("Inspect", lead.Next)
 	p.printReplayCommands(lead.Replay)
 }
 

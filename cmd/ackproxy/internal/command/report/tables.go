@@ -137,7 +137,8 @@ func rowsWithMostFailures[Row any](p *printer, rows []Row, counts func(*Row) *le
 
 func (p *printer) printOmittedRowsNote(shown, all int) {
 	if shown < all {
-		fmt.Fprintf(p.w, "These are the %d of %s with the most deliveries that were not accepted; --all prints all.\n",
+		fmt.Fprintf(p.w, "Shown: the %d of %s rows with the most deliveries that were not accepted. "+
+			"--all shows all rows.\n",
 			shown, english.GroupDigits(int64(all)))
 	}
 }
@@ -156,8 +157,8 @@ func outcomeTable(topics []findings.Topic) table {
 	t := table{
 		title:       "Deliveries by topic",
 		nameColumns: 2,
-		head: []string{"group", "topic", "delivered", "accepted", "released", "rejected", "refused", "given up",
-			"dead letters", "held", "lag"},
+		head: []string{"group", "topic", "delivered", "accepted", "released", "rejected", "ack refused", "archived",
+			"dead letters", "in flight", "lag"},
 	}
 
 	lagKnown := false
@@ -173,7 +174,7 @@ func outcomeTable(topics []findings.Topic) table {
 			slices.Concat([]string{truncatedNameCell(row.Group), truncatedNameCell(row.Topic)}, counts, []string{lag}))
 	}
 
-	t.dropEmptyColumns("given up", "dead letters")
+	t.dropEmptyColumns("archived", "dead letters")
 	if !lagKnown {
 		t.dropEmptyColumns("lag")
 	}
@@ -182,9 +183,10 @@ func outcomeTable(topics []findings.Topic) table {
 
 func holdTimeTable(topics []findings.Topic) table {
 	t := table{
-		title:       "Hold times, and the delivery at which records were accepted",
+		title: "Hold times (from delivery to acknowledgement), and records accepted on their 1st, 2nd, 3rd or " +
+			"a later delivery",
 		nameColumns: 2,
-		head: []string{"group", "topic", "lock", "median", "p99", "longest", "expired", "late", "1st", "2nd",
+		head: []string{"group", "topic", "lock", "median", "p99", "longest", "lock expired", "late ack", "1st", "2nd",
 			"3rd", "later"},
 	}
 
@@ -211,10 +213,10 @@ func holdTimeTable(topics []findings.Topic) table {
 
 func podTable(pods []findings.Pod) table {
 	t := table{
-		title:       "Deliveries by pod",
+		title:       "Deliveries by proxy and client",
 		nameColumns: 3,
-		head: []string{"group", "proxy", "client", "delivered", "accepted", "released", "rejected", "refused",
-			"expired", "median", "p99"},
+		head: []string{"group", "proxy", "client", "delivered", "accepted", "released", "rejected", "ack refused",
+			"lock expired", "median hold", "p99 hold"},
 	}
 
 	for _, row := range pods {
@@ -275,7 +277,7 @@ func (p *printer) printRecordRanges(all []ledger.Range, kind string) {
 func describeCause(r *ledger.Range) string {
 	text := string(r.Cause)
 	if r.AssumedLimit > 0 {
-		text += fmt.Sprintf(" (uncertain: assumes a limit of %d)", r.AssumedLimit)
+		text += fmt.Sprintf(" (uncertain: assumes a delivery limit of %d)", r.AssumedLimit)
 	} else if r.Uncertain && r.Kind == ledger.OutcomeLost {
 		text += " (uncertain)"
 	}

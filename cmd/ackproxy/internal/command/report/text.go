@@ -32,7 +32,8 @@ const (
 	maxLimitsShown = 5
 	indent         = "  "
 
-	rulesFileHint = "Unless the proxy runs on this machine, add --configmap NAMESPACE/NAME or --rules FILE."
+	rulesFileHint = "Run commands that change rules on the proxy's host, or add --configmap NAMESPACE/NAME or " +
+		"--rules FILE."
 )
 
 // printer writes a report for a person.
@@ -92,7 +93,7 @@ func (p *printer) printFetchLimits(all []findings.FetchLimit) {
 	}
 
 	if more := len(all) - len(shown); more > 0 {
-		fmt.Fprintf(p.w, "--all prints %s.\n",
+		fmt.Fprintf(p.w, "--all shows %s.\n",
 			english.GroupDigits(int64(more))+english.OneOrMany(more, " more pause or limit", " more pauses and limits"))
 	}
 }
@@ -204,10 +205,10 @@ func (p *printer) headlineAndStyle(d *document) (string, term.Style) {
 	proxies := deliveringProxies(d)
 	through := english.GroupedCount(int64(len(proxies)), "proxy")
 	if len(proxies) == 1 {
-		through = term.Visible(proxies[0])
+		through = english.Named("proxy", proxies[0])
 	}
 
-	scope := fmt.Sprintf("%s through %s, %s",
+	scope := fmt.Sprintf("%s (%s), %s",
 		english.GroupedCount(delivered, "delivery"), through, formatPeriod(d.From, d.To))
 	if d.Lines == 0 {
 		scope = "the brokers' data alone"
@@ -218,9 +219,9 @@ func (p *printer) headlineAndStyle(d *document) (string, term.Style) {
 	case len(d.Findings) > 0:
 		return english.GroupedCount(int64(len(d.Findings)), "finding") + " in " + scope + ".", term.Bold
 	case open != "":
-		return "No finding in " + scope + ". Not checked: " + open + ".", term.Bold
+		return "No findings in " + scope + ". Not checked: " + open + ".", term.Bold
 	}
-	return "All three checks are ok for " + scope + ".", term.Green
+	return "All three checks are OK for " + scope + ".", term.Green
 }
 
 // underscoresToSpaces returns a name of the JSON output for a person.
@@ -235,7 +236,7 @@ var checkResultStyles = map[findings.CheckResult]term.Style{
 }
 
 // printCheckResults prints the three check results of each topic, the worst topics first.
-func (p *printer) printCheckResults(topics []findings.Topic) {
+func (p *printer) printCheckResults(r *findings.Report, topics []findings.Topic) {
 	badness := func(t findings.Topic) (n int) {
 		for _, result := range t.Checks {
 			n += map[findings.CheckResult]int{
@@ -253,9 +254,9 @@ func (p *printer) printCheckResults(topics []findings.Topic) {
 	}
 
 	for _, t := range shown {
-		title := "group " + term.Visible(t.Group)
+		title := english.Named("Group", t.Group)
 		if t.Topic != "" {
-			title += ", topic " + term.Visible(t.Topic)
+			title += ", " + english.Named("topic", t.Topic)
 		}
 		if t.Deleted {
 			title += " (deleted)"
@@ -263,9 +264,17 @@ func (p *printer) printCheckResults(topics []findings.Topic) {
 
 		fmt.Fprintln(p.w)
 		p.printWrapped(term.Bold, "", "", title)
+		ongoing := r.OngoingKinds(t.Group, t.Topic)
+		labels := map[findings.Question]string{}
+		width := len("Not checked")
 		for _, q := range findings.Questions {
-			result := fmt.Sprintf("%-13s", underscoresToSpaces(t.Checks[q]))
-			question := fmt.Sprintf("%s%-11s", indent, underscoresToSpaces(q))
+			labels[q] = findings.ResultLabel(q, t.Checks[q], ongoing[q])
+			width = max(width, len(labels[q]))
+		}
+
+		for _, q := range findings.Questions {
+			result := fmt.Sprintf("%-*s  ", width, labels[q])
+			question := fmt.Sprintf("%s%-12s", indent, q.Label())
 			reason := t.ShortReasons[q] // the notes follow
 			p.printWrapped(term.Plain, question+p.look.Paint(checkResultStyles[t.Checks[q]], result),
 				strings.Repeat(" ", len(question+result)), reason)
@@ -273,7 +282,7 @@ func (p *printer) printCheckResults(topics []findings.Topic) {
 	}
 
 	if more := len(topics) - len(shown); more > 0 {
-		fmt.Fprintf(p.w, "\nThe checks of %s are no worse; --all prints them.\n",
+		fmt.Fprintf(p.w, "\nThe checks of %s are no worse. --all shows them.\n",
 			english.GroupedCount(int64(more), "more topic"))
 	}
 }
@@ -318,7 +327,7 @@ func (p *printer) printFindings(all []finding) {
 
 	for _, kind := range findings.Kinds {
 		if more := omitted[kind]; more > 0 {
-			fmt.Fprintf(p.w, "\n%s %d more; --all prints them.\n", p.styledKindLabel(kind), more)
+			fmt.Fprintf(p.w, "\n%s %d more. --all shows them.\n", p.styledKindLabel(kind), more)
 		}
 	}
 }
@@ -328,28 +337,36 @@ func (p *printer) styledKindLabel(kind findings.Kind) string {
 	if !known {
 		style = term.Bold + ";" + term.Yellow
 	}
-	return p.look.Paint(style, strings.ToUpper(underscoresToSpaces(kind)))
+	return p.look.Paint(style, kind.Label())
 }
+
+var basisLabels = map[findings.Basis]string{findings.Seen: "observed", findings.Inferred: "inferred"}
 
 // describeGroupAndPeriod returns the group, period and basis of a finding.
 func (p *printer) describeGroupAndPeriod(f *finding) string {
 	var about []string
 	if f.Group != "" {
-		about = append(about, "group "+term.Visible(f.Group))
-	}
-	if !f.Since.IsZero() {
-		about = append(about, "since "+p.formatTime(f.Since))
+		about = append(about, english.Named("group", f.Group))
 	}
 
-	if f.EndUnknown {
-		about = append(about, "last reported "+p.formatTime(f.Until))
-	} else if !f.Until.IsZero() {
-		about = append(about, "ended "+p.formatTime(f.Until))
+	since, until := p.formatTime(f.Since), p.formatTime(f.Until)
+	switch {
+	case f.Since.IsZero() && f.Until.IsZero():
+	case f.Until.IsZero():
+		about = append(about, "since "+since)
+	case f.Since.IsZero():
+		about = append(about, "ended "+until)
+	case f.EndUnknown:
+		about = append(about, "since "+since, "last reported "+until)
+	case since == until:
+		about = append(about, "at "+since+" (ended)")
+	default:
+		about = append(about, since+" to "+until+" (ended)")
 	}
 
-	about = append(about, string(f.Basis))
+	about = append(about, basisLabels[f.Basis])
 	if f.EffectOf != "" {
-		about = append(about, "began during "+strings.ToUpper(underscoresToSpaces(f.EffectOf)))
+		about = append(about, "began during the "+f.EffectOf.Label()+" finding")
 	}
 	return strings.Join(about, ", ")
 }
@@ -370,7 +387,7 @@ func (p *printer) printFinding(f *finding) {
 	}
 	p.printRuleEditCommand("Fix", f.Command, f)
 	p.printRuleEditCommand("To lift the limit", f.End, f)
-	p.printCommand("Next", f.Next)
+	p.printCommand("Inspect", f.Next)
 	p.printReplayCommands(f.Replay)
 }
 

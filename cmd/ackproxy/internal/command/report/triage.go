@@ -1,6 +1,7 @@
 package report
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -8,8 +9,10 @@ import (
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
 	"github.com/ackproxy/ackproxy/internal/inspect/findings"
+	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
 	"github.com/ackproxy/ackproxy/internal/inspect/triage"
 	"github.com/ackproxy/ackproxy/internal/util/english"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
 // detailedGroups is for how many groups the details are printed without --all.
@@ -18,7 +21,8 @@ const detailedGroups = 3
 // printTriageTable prints a row for each group that is in trouble or lets records wait, and a line for the others. Only
 // rows that have ended or are steady are left out.
 func (p *printer) printTriageTable(d *document) {
-	t := table{head: []string{"group", "state", "since", "records", "accepted", "failed", "findings"}}
+	t := table{head: []string{"group", "state", "since", "affected records", "accepted trend", "failed trend",
+		"findings"}}
 	t.nameColumns = len(t.head)
 	var omitted, healthy []string
 	open := map[string][]string{} // by the questions that are not checked
@@ -49,18 +53,18 @@ func (p *printer) printTriageTable(d *document) {
 		return
 	}
 
-	p.printGroupNamesLine(term.Plain, "With more findings, ended or steady", omitted)
+	p.printGroupNamesLine(term.Plain, "More groups with ended or steady findings", omitted)
 	for _, questions := range slices.Sorted(maps.Keys(open)) {
-		p.printGroupNamesLine(term.Yellow, "No finding, but not checked ("+questions+")", open[questions])
+		p.printGroupNamesLine(term.Yellow, "No findings, but not checked ("+questions+")", open[questions])
 	}
-	p.printGroupNamesLine(term.Green, "All ok", healthy)
+	p.printGroupNamesLine(term.Green, "All checks OK", healthy)
 }
 
 func joinChecksNotOK(checks map[findings.Question]findings.CheckResult) string {
 	var open []string
 	for _, q := range findings.Questions {
 		if checks[q] != findings.OK {
-			open = append(open, underscoresToSpaces(q))
+			open = append(open, q.Label())
 		}
 	}
 	return strings.Join(open, ", ")
@@ -109,8 +113,11 @@ func (p *printer) triageRow(g *triage.Group, all []finding) []string {
 // causesText begins with the trouble itself, and not with the limit that holds it back.
 func (p *printer) causesText(g *triage.Group, all []finding) string {
 	named := func(i int) string {
-		cause := triage.ShortCause(&all[i].Finding, p.hasLoneProxy)
-		return strings.TrimSuffix(underscoresToSpaces(all[i].Kind)+": "+term.Visible(cause), ": ")
+		text := underscoresToSpaces(all[i].Kind)
+		if subject := p.describeSubject(&all[i].Finding); subject != "" {
+			text += " (" + subject + ")"
+		}
+		return text
 	}
 	var parts []string
 	if u := g.Underlying; u != nil && u.Ongoing {
@@ -130,13 +137,64 @@ func (p *printer) causesText(g *triage.Group, all []finding) string {
 	}
 
 	for _, kind := range g.AlsoSteady {
-		parts = append(parts, "steady: "+underscoresToSpaces(kind))
+		parts = append(parts, underscoresToSpaces(kind)+" (at a steady rate)")
 	}
 
 	if w := g.LongWait; w != nil {
 		parts = append(parts, describeLongWait(w))
 	}
-	return strings.Join(parts, "; ")
+	return strings.Join(parts, ", ")
+}
+
+// causeWords has the causes whose names say too little.
+var causeWords = map[ledger.Cause]string{
+	findings.CauseDeadLetterTopic: "dead letters not written",
+	findings.CauseStateTopic:      "share state topic",
+	findings.CauseAcksFail:        "acknowledgements fail",
+	findings.CauseBreakerOpen:     "DLQ circuit breaker open",
+	ledger.CauseEndNotLogged:      "no outcome logged",
+	ledger.CauseReplayed:          "already settled",
+	event.ReasonEasing:            "slow start",
+}
+
+// describeSubject returns what tells a finding from others of its kind, for a cell.
+func (p *printer) describeSubject(f *findings.Finding) string {
+	client := func(id, proxy string) string {
+		switch {
+		case id == "":
+			return "proxy " + term.Visible(proxy)
+		case p.hasLoneProxy:
+			return "client " + term.Visible(id)
+		}
+		return "client " + term.Visible(id) + " on " + term.Visible(proxy)
+	}
+
+	var text string
+	switch cause := triage.LargestCause(f); {
+	case f.Error != "":
+		text = term.Visible(f.Error)
+	case cause == findings.CauseHotPartition:
+		text = fmt.Sprint("hot partition ", *f.Partition)
+	case cause != "":
+		text = strings.TrimSpace(cmp.Or(causeWords[cause], underscoresToSpaces(cause)) + " " +
+			term.Visible(f.LimitedBy))
+	case f.Kind == findings.Blocked, f.Kind == findings.Poison:
+		text = "record " + term.Visible(f.Example.String())
+	case f.Proxy != "":
+		text = client(f.ClientID, f.Proxy)
+	case f.Partition != nil:
+		text = fmt.Sprint("partition ", term.Visible(f.Topic), "/", *f.Partition)
+	case f.Topic != "":
+		text = "topic " + term.Visible(f.Topic)
+	}
+
+	switch {
+	case f.Or == "":
+		return text
+	case f.Kind == findings.Outlier:
+		return text + " or partition " + term.Visible(f.Or)
+	}
+	return text + " or " + client(f.OrClient.ID, f.OrClient.Proxy)
 }
 
 var trendWords = map[findings.Trend]string{
@@ -182,14 +240,15 @@ func (p *printer) printGroupDetails(d *document) {
 		for _, i := range g.Findings {
 			own = append(own, d.Findings[i])
 		}
-		p.printCheckResults(topics)
+		p.printCheckResults(d.Report, topics)
 		p.printFindings(own)
 		p.printTimeline(&g)
 	}
 
 	p.printFindings(findingsWithoutGroup(d))
 	if len(shown) < len(d.Groups) {
-		fmt.Fprintf(p.w, "\n--group NAME --full prints the details and the timeline of a group. --all prints all %d.\n",
+		fmt.Fprintf(p.w, "\n--group NAME --full shows the details and the timeline of one group. "+
+			"--all shows all %d groups.\n",
 			len(d.Groups))
 	} else if len(d.Pods) > 0 {
 		p.printTables(d.Report)

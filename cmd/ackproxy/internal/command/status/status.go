@@ -20,11 +20,11 @@ func New() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "status [FILE...]",
 		Short: "Show each proxy with its rules, pauses, plugins and spool",
-		Long: `Print a row for each proxy: its release, when it was last seen, its active rules with their
+		Long: `Print a row for each proxy: its version, when it was last seen, its active rules with their
 checksum and whether they are stale, paused groups, plugins that are down, and dead letters that
 wait in its spool or were refused. Keys and header values of rules are never shown.
 
-A ! marks what needs a look, and a proxy whose release, rules or policies differ from its peers. Peers
+A ! marks what needs attention, and a proxy whose version, rules or policies differ from its peers. Peers
 serve a common share group. What a proxy has not reported is "unknown", as for a silent proxy or an
 older release.
 

@@ -14,6 +14,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/inspect/roster"
 	"github.com/ackproxy/ackproxy/internal/inspect/source/kafkalog"
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
+	"github.com/ackproxy/ackproxy/internal/util/english"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
@@ -243,15 +244,15 @@ func (m *monitor) summarizeFleet() fleetSummary {
 			gap.To = r.LastHeartbeatAt.Add(audittopic.SilentAfter)
 			s.gaps = append(s.gaps, gap)
 			proxy := coverage.ProxyOf(r.Stream)
-			writer := "Proxy " + proxy
+			writer := english.Named("Proxy", proxy)
 			if coverage.IsOfPlugin(r.Stream) {
-				writer = "The audit plugin of proxy " + proxy
+				writer = "The audit plugin of " + english.Named("proxy", proxy)
 			}
 			s.silent = append(s.silent, live.Note{
 				Kind:  "proxy_silent",
 				Proxy: proxy,
 				Time:  r.LastHeartbeatAt.UnixMilli(),
-				Text:  writer + " has fallen silent: it is gone, or cannot reach the audit topic",
+				Text:  writer + " has stopped logging: it is gone, or cannot reach the audit topic",
 			})
 		case r.MayServe(m.selected.selectsGroup):
 			s.alive++
@@ -291,8 +292,9 @@ func orphanedRecordsNote(p partitionKey, offset, records int64, h lastDelivery) 
 		Offset:    &offset,
 		Records:   records,
 		Text: fmt.Sprintf(
-			"%s/%d/%d%s may be lost without a dead letter: the log of %s ends during the last delivery",
-			h.topic, p.index, offset, more, proxy),
+			"Record %s/%d/%d%s may be lost without a dead letter: the audit log of %s ends during the last allowed "+
+				"delivery",
+			h.topic, p.index, offset, more, english.Named("proxy", proxy)),
 	}
 }
 
@@ -301,7 +303,7 @@ func (m *monitor) problemNotes() (all []live.Note) {
 	if !s.Connected {
 		all = append(all, live.Note{
 			Kind: "topic_unreadable",
-			Text: "This page is not up to date: it waits for the audit topic",
+			Text: "This page is not up to date: it is waiting for the audit topic",
 		})
 	}
 

@@ -1,14 +1,13 @@
 package live
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 
-	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
 	"github.com/ackproxy/ackproxy/internal/inspect/findings"
 	"github.com/ackproxy/ackproxy/internal/inspect/limitlog"
 	"github.com/ackproxy/ackproxy/internal/inspect/timeline"
+	"github.com/ackproxy/ackproxy/internal/util/english"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
@@ -75,7 +74,7 @@ func ruleBands(s *timeline.Series, r *findings.Report, group string) (bands []ba
 			}
 
 			rules = append(rules, count.Rule)
-			label := "Rule " + term.Visible(count.Rule) + " acts"
+			label := english.Named("Rule", count.Rule) + " applied"
 			for _, start := range s.ColumnsWith(timeline.Policy, count.Policy+" "+count.Rule+" ") {
 				from := start.UnixMilli()
 				if last := len(bands) - 1; last >= 0 && bands[last].Label == label && bands[last].To == from {
@@ -97,10 +96,10 @@ var limitKinds = []struct {
 }{
 	{"paused", func(l *findings.FetchLimit) bool { return l.Pause && !l.Leave }},
 	{"removed", func(l *findings.FetchLimit) bool { return l.Leave }},
-	{"slowed for a quota", func(l *findings.FetchLimit) bool { return l.Reason == event.ReasonQuota }},
-	{"slowed", func(l *findings.FetchLimit) bool { return l.RatePerMember > 0 }},
-	{"slow start", func(l *findings.FetchLimit) bool { return l.Reason == event.ReasonEasing }},
-	{"capped", func(*findings.FetchLimit) bool { return true }},
+	{"slowed for a broker quota", func(l *findings.FetchLimit) bool { return l.Reason == event.ReasonQuota }},
+	{"rate-limited", func(l *findings.FetchLimit) bool { return l.RatePerMember > 0 }},
+	{"in slow start", func(l *findings.FetchLimit) bool { return l.Reason == event.ReasonEasing }},
+	{"limited in batch size", func(*findings.FetchLimit) bool { return true }},
 }
 
 // limitKindIndex returns an index into limitKinds.
@@ -123,7 +122,7 @@ func limitLabel(l *findings.FetchLimit) string {
 		return label + " by a rule"
 	}
 	if l.ByPolicy() {
-		return label + ", because a policy fails"
+		return label + ", because a policy is failing"
 	}
 	return label
 }
@@ -140,9 +139,11 @@ func describeLimitedMembers(l *findings.FetchLimit) string {
 	case appliesToWholeGroup(l):
 		return "Group"
 	case l.AllMembers && len(l.Proxies) == 1:
-		return "Members on " + term.Visible(l.Proxies[0])
+		return "Members on " + english.Named("proxy", l.Proxies[0])
+	case len(clients) == 1 && clients[0] == "":
+		return "A member"
 	case len(clients) == 1:
-		return term.Visible(cmp.Or(clients[0], "A member"))
+		return english.Named("Client", clients[0])
 	case len(l.Members) > 1:
 		return fmt.Sprint(len(l.Members), " members")
 	}
@@ -165,7 +166,7 @@ func activeLimitLabelsByGroup(r *findings.Report) map[string]string {
 		kinds[l.Group] = limitKindIndex(l)
 		whom := ""
 		if !appliesToWholeGroup(l) && len(l.Members) == 1 {
-			whom = "a member "
+			whom = "1 member "
 		} else if !appliesToWholeGroup(l) {
 			whom = "members "
 		}

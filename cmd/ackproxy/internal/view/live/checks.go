@@ -7,6 +7,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/suggest"
 	"github.com/ackproxy/ackproxy/internal/inspect/findings"
+	"github.com/ackproxy/ackproxy/internal/util/english"
 )
 
 // checksView has the check results of "ackproxy report" for a group, which need not have members.
@@ -54,7 +55,10 @@ func summarizeGroupChecks(topics []findings.Topic) checksView {
 
 	for question, result := range v.Checks {
 		t := topics[slices.IndexFunc(topics, func(t findings.Topic) bool { return t.Checks[question] == result })]
-		v.Reasons[question] = t.Topic + ": " + suggest.InSentence(t.Reasons[question])
+		v.Reasons[question] = suggest.InSentence(t.Reasons[question])
+		if t.Topic != "" {
+			v.Reasons[question] = english.Named("Topic", t.Topic) + ": " + v.Reasons[question]
+		}
 		if result == findings.Found {
 			v.findingCount++
 		}

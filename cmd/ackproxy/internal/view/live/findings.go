@@ -7,7 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/view/remedy"
 	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
 	"github.com/ackproxy/ackproxy/internal/inspect/findings"
@@ -97,7 +96,8 @@ func (f *feed) cachedReport(now time.Time, cfg *Config) *findings.Report {
 		SilentGroups:  map[string][]string{},
 		OneProxy:      cfg.Sink == "",
 		CompleteSince: a.startedAt,
-		NotAsked:      "This needs the brokers: run ackproxy live, or ackproxy report, with --upstream HOST:PORT.",
+		NotAsked: "Lag is unknown. To query the brokers, run ackproxy live or ackproxy report with --upstream " +
+			"HOST:PORT.",
 	}
 
 	if cfg.Brokers != nil {
@@ -110,7 +110,8 @@ func (f *feed) cachedReport(now time.Time, cfg *Config) *findings.Report {
 	}
 
 	if cfg.Brokers != nil || outside.Brokers != nil {
-		outside.NotAsked = "The brokers have not listed the group. This needs the cluster of the records, and Describe on the group."
+		outside.NotAsked = "Lag is unknown: the brokers did not list the group. " +
+			"Check that they are the group's cluster, and that the user has Describe on the group."
 	}
 
 	// While events are missing, the present is where they end. Otherwise every lock would seem to have expired.
@@ -215,8 +216,8 @@ func (a *analysis) spoolNotes(q *query) (notes []Note) {
 
 	for i := range a.latest.Topics {
 		if t := &a.latest.Topics[i]; t.Group == q.group && t.Spooled > 0 {
-			text := fmt.Sprintf("Dead letters of %s that are not known to have left the disk of a proxy: %s.",
-				term.Visible(t.Topic), english.GroupDigits(t.Spooled))
+			text := fmt.Sprintf("%s from %s may still be in a proxy's spool (its local disk).",
+				english.GroupedCount(t.Spooled, "dead letter"), english.Named("topic", t.Topic))
 			notes = append(notes, Note{Kind: "letters_spooled", Text: text, Group: t.Group})
 		}
 	}
@@ -255,9 +256,9 @@ func (q *query) truncateNotes(notes []Note, limit int, what string) []Note {
 // omittedNotesHint says where to find the notes that have no room.
 func (q *query) omittedNotesHint(what string, more int) string {
 	if q.group == "" {
-		return fmt.Sprintf("Choose a group to see its %s: %d more", what, more)
+		return fmt.Sprintf("Select a group to see its %s (%d more)", what, more)
 	}
-	return fmt.Sprintf("ackproxy report has the other %s of this group: %d more", what, more)
+	return fmt.Sprintf("To see the other %s of this group (%d more), run ackproxy report", what, more)
 }
 
 // unreadEventsWarning says why the model lacks events that the log has, or nothing.

@@ -12,11 +12,13 @@ import (
 	"github.com/ackproxy/ackproxy/internal/inspect/findings"
 	"github.com/ackproxy/ackproxy/internal/inspect/roster"
 	"github.com/ackproxy/ackproxy/internal/settings/pattern"
+	"github.com/ackproxy/ackproxy/internal/util/english"
 )
 
 const (
 	maxDescribedRules = 4096
 	maxRuleLists      = 20 // per group
+	maxNamedProxies   = 3
 )
 
 // ruleKey identifies a rule by the checksum of its set, which is the same on all proxies that have it.
@@ -24,8 +26,9 @@ type ruleKey struct{ sha256, name string }
 
 // ruleText is what the log says about a rule.
 type ruleText struct {
-	text   string            // what it matches and does
-	groups []pattern.Pattern // nil if it may match any
+	text          string // what it matches and does
+	match, action string
+	groups        []pattern.Pattern // nil if it may match any
 }
 
 // storeRuleDescriptions keeps what a control event of the kind "rules" says about each. Only a status says that they
@@ -48,6 +51,8 @@ func (m *model) storeRuleDescriptions(line []byte) {
 	for _, r := range announced.Control.Rules {
 		m.ruleTexts.Add(ruleKey{sha256: announced.Control.SHA256, name: r.Name}, ruleText{
 			text:   r.Match + ": " + r.Do,
+			match:  r.Match,
+			action: r.Do,
 			groups: r.Groups,
 		})
 	}
@@ -64,6 +69,7 @@ type rulesView struct {
 // others.
 type ruleList struct {
 	Proxies string     `json:"proxies"`
+	Where   string     `json:"where"` // Proxies for a sentence
 	Rules   []ruleView `json:"rules,omitempty"`
 	Omitted int        `json:"omitted,omitempty"`
 	Others  int        `json:"others,omitempty"` // they match only other groups
@@ -74,6 +80,11 @@ type ruleView struct {
 	Name   string `json:"name"`
 	DryRun bool   `json:"dry_run,omitempty"`
 	Text   string `json:"text,omitempty"` // what it matches and does, if the page has read that event
+
+	// the parts of Text
+	Match  string `json:"match,omitempty"`
+	Action string `json:"action,omitempty"`
+	Note   string `json:"note,omitempty"`
 }
 
 // rulesView returns the rules of the proxies that serve a group.
@@ -95,7 +106,8 @@ func (m *model) rulesView(all *roster.Roster, group string) rulesView {
 
 	for _, key := range keys[:min(len(keys), maxRuleLists)] {
 		list := lists[key]
-		list.Proxies = abbreviateProxyNames(proxies[key])
+		list.Proxies = term.JoinFirst(proxies[key], maxNamedProxies)
+		list.Where = english.NamedList("proxy", proxies[key], maxNamedProxies)
 		v.Lists = append(v.Lists, list)
 	}
 
@@ -104,10 +116,11 @@ func (m *model) rulesView(all *roster.Roster, group string) rulesView {
 		v.Unknown = append(v.Unknown, suggest.InText(text))
 	}
 	if len(unknown) > 0 {
-		v.Unknown = append(v.Unknown, "Not known for "+abbreviateProxyNames(unknown)+": no current status.")
+		v.Unknown = append(v.Unknown, "The rules of "+english.NamedList("proxy", unknown, maxNamedProxies)+
+			" are not known: there is no current status.")
 	}
 	if len(stated)+len(unknown) == 0 {
-		v.Unknown = append(v.Unknown, "Not known: no running proxy is known to serve this group.")
+		v.Unknown = append(v.Unknown, "The rules are not known: no running proxy is known to serve this group.")
 	}
 
 	for _, text := range all.Unread {
@@ -134,6 +147,9 @@ func (m *model) ruleList(sets []proxystatus.RuleSet, group string) (list ruleLis
 				Name:   term.Visible(r.Name),
 				DryRun: r.DryRun,
 				Text:   term.Visible(known.text),
+				Match:  term.Visible(known.match),
+				Action: term.Visible(known.action),
+				Note:   term.Visible(r.Note),
 			})
 		}
 	}
@@ -194,6 +210,3 @@ func proxiesInLog(r *findings.Report, group string) map[string]bool {
 	}
 	return names
 }
-
-// abbreviateProxyNames names the first proxies, and counts the others.
-func abbreviateProxyNames(names []string) string { return term.JoinFirst(names, 3) }

@@ -15,6 +15,8 @@ type summaryView struct {
 
 	// Ongoing has the kinds of the findings that go on, for each question that has any.
 	Ongoing map[findings.Question][]findings.Kind `json:"ongoing,omitempty"`
+	// Labels has the check results in the words of "ackproxy report".
+	Labels map[findings.Question]string `json:"labels,omitempty"`
 
 	TopicsWithoutLag     int `json:"topics_without_lag,omitempty"`
 	PartitionsWithoutLag int `json:"partitions_without_lag,omitempty"` // in the other topics
@@ -39,7 +41,11 @@ func buildGroupSummary(r *findings.Report, group string, incomplete bool) summar
 		return summaryView{checksView: checksView{Group: group}}
 	}
 
-	v := summaryView{checksView: summarizeGroupChecks(topics), Ongoing: ongoingKinds(r, group)}
+	v := summaryView{checksView: summarizeGroupChecks(topics), Ongoing: r.OngoingKinds(group, "")}
+	v.Labels = map[findings.Question]string{}
+	for question, result := range v.Checks {
+		v.Labels[question] = findings.ResultLabel(question, result, v.Ongoing[question])
+	}
 	var lag, deadLetters int64
 	for _, t := range topics {
 		deadLetters += t.DeadLettered
@@ -62,20 +68,6 @@ func buildGroupSummary(r *findings.Report, group string, incomplete bool) summar
 		v.Incomplete = incomplete
 	}
 	return v
-}
-
-func ongoingKinds(r *findings.Report, group string) map[findings.Question][]findings.Kind {
-	kinds := map[findings.Question][]findings.Kind{}
-	for i := range r.Findings {
-		f := &r.Findings[i]
-		for _, q := range f.Questions() {
-			mayBeOngoing := f.Ongoing || f.EndUnknown
-			if mayBeOngoing && f.Concerns(group) && !slices.Contains(kinds[q], f.Kind) {
-				kinds[q] = append(kinds[q], f.Kind)
-			}
-		}
-	}
-	return kinds
 }
 
 // totalsStartTime returns from when a report has the totals of its topics. A full window evicts them only in steps.

@@ -6,9 +6,9 @@ import (
 	"slices"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/suggest"
-	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config/ruleedit"
 	"github.com/ackproxy/ackproxy/internal/inspect/findings"
+	"github.com/ackproxy/ackproxy/internal/util/english"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
@@ -35,8 +35,9 @@ func MissingPrerequisite(f *findings.Finding) string {
 	if len(f.NoRulesFile) == 0 {
 		return ""
 	}
-	return "This command needs a rules file, which is missing on " + term.JoinFirst(f.NoRulesFile, 3) +
-		`. Write "rules: []" or the inline rules into a file, and restart with --rules FILE; a pod needs the annotation ackproxy.io/rules.`
+	return "The command needs a rules file, which is missing on " + english.NamedList("proxy", f.NoRulesFile, 3) +
+		`. Write "rules: []" or the inline rules into a file, and restart the proxy with --rules FILE. ` +
+		"A pod needs the annotation ackproxy.io/rules."
 }
 
 // EndCommand returns the command that ends the rule of an active limit, or nothing.

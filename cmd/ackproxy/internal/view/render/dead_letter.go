@@ -44,15 +44,16 @@ func (w *storyWriter) writeDLQInspectCommand() {
 	}
 
 	id := fmt.Sprintf("%s/%s/%d/%d", r.Group, r.TopicID, r.Partition, r.Offset)
-	w.text.WriteString("This command finds it, until retention removes it:\n  " +
+	w.text.WriteString("This command shows the dead letter, until retention removes it:\n  " +
 		suggest.Command(append(args, "--letters", "--filter", suggest.Filter("id", id))...) + "\n")
 
 	if w.clusterFlags == nil && !isDemo(s) && !suggest.ViaKubectl() {
 		w.writeWrapped(0, term.Plain, "",
-			"If the brokers need authentication, or the policy writes to another cluster, give it the proxy's configuration with -c instead.")
+			"If the brokers need authentication, or the policy writes to another cluster, pass the proxy's "+
+				"configuration with -c instead.")
 	}
 	if s.DeadLetter.State == event.LetterSpooled {
-		w.writeWrapped(0, term.Plain, "", "Until it has left the spool, only the proxy's machine has it.")
+		w.writeWrapped(0, term.Plain, "", "While the dead letter is in the spool, it exists only on the proxy's host.")
 	}
 }
 

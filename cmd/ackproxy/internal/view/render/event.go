@@ -72,6 +72,9 @@ type eventRow struct {
 	client, action, partition, offsets string
 	style                              term.Style // style of action
 	remarks                            []remark
+	// otherTypes has the further types of an acknowledgement. The broker's response follows them, because it is for
+	// all.
+	otherTypes []string
 }
 
 type remark struct {
@@ -129,6 +132,7 @@ func (w *eventWriter) writeEvent(e *story.Event) {
 		w.describeControlEvent(e, &row)
 	case "share.session":
 		row.action = "left"
+		row.offsets = "session closed"
 		w.describeBrokerResult(e, &row)
 	default:
 		row.action = term.Visible(strings.TrimPrefix(e.Type, "share."))
@@ -197,11 +201,11 @@ func (w *eventWriter) describeAcquire(e *story.Event, row *eventRow) {
 	}
 
 	row.offsets = w.formatDeliveredOffsets(e.Lease.Ranges)
-	text := fmt.Sprintf("delivery %d", high)
+	text := fmt.Sprintf("delivery count %d", high)
 	style := term.Plain
 
 	if low < high {
-		text = fmt.Sprintf("deliveries %d to %d", low, high)
+		text = fmt.Sprintf("delivery counts %d to %d", low, high)
 	}
 	if high > 1 {
 		style = term.Yellow
@@ -247,7 +251,7 @@ func (w *eventWriter) describeAck(e *story.Event, row *eventRow) {
 		if i == 0 {
 			row.action, row.style, row.offsets = kind, style, r.format(w.look)
 		} else {
-			row.addRemark(style, kind+" "+r.format(w.look))
+			row.otherTypes = append(row.otherTypes, kind+" "+r.format(w.look))
 		}
 	}
 
@@ -276,8 +280,13 @@ func (w *eventWriter) describeBrokerResult(e *story.Event, row *eventRow) {
 	case v.State != "accepted":
 		result = remark{
 			style: term.Alarm,
-			text: strings.TrimSpace(term.Visible(underscoresToSpaces(v.State)) + " " +
-				term.Visible(v.ErrorName+underscoresToSpaces(v.Reason))),
+			text:  "no broker response",
+		}
+		if v.State != event.VerdictUnknown {
+			result.text = term.Visible(underscoresToSpaces(v.State))
+		}
+		if cause := v.ErrorName + underscoresToSpaces(v.Reason); cause != "" {
+			result.text += " (" + term.Visible(cause) + ")"
 		}
 	}
 
@@ -288,6 +297,11 @@ func (w *eventWriter) describeBrokerResult(e *story.Event, row *eventRow) {
 	// in one remark, so that a narrow terminal cannot cut it off
 	if replaced := describeReplacedResponse(e); replaced != "" {
 		result = remark{style: term.Alarm, text: replaced + " (broker: " + result.text + ")"}
+	} else if isFromBroker(e) {
+		result.text = "broker: " + result.text
+	}
+	if row.otherTypes != nil {
+		result.text = "also " + strings.Join(row.otherTypes, ", ") + "; " + result.text
 	}
 
 	row.remarks = append([]remark{result}, row.remarks...)
@@ -313,20 +327,33 @@ func (w *eventWriter) describeBrokerResult(e *story.Event, row *eventRow) {
 	}
 }
 
+func isFromBroker(e *story.Event) bool {
+	v := &e.Verdict
+	return (v.State == event.VerdictAccepted || v.State == event.VerdictRefused) &&
+		v.Reason != event.ReasonAlreadySettled
+}
+
+// endReasons has the reasons for the end of a delivery whose names in the log say too little.
+var endReasons = map[string]string{
+	event.ReasonLockTimeout:  "lock expired",
+	event.ReasonBrokerClosed: "broker closed the connection",
+	event.ReasonReleased:     "released at the delivery limit",
+}
+
 func (w *eventWriter) describeEndWithoutAck(e *story.Event, row *eventRow) {
 	row.action = "lapsed"
 	row.style = term.Red
 	if e.Type == "share.presumed_archived" {
-		row.action = "given up"
+		row.action = "presumed archived"
 		row.style = term.Alarm
 		if source := e.Lease.LimitSource; source == "" || source == event.LimitAssumed {
-			row.addRemark(term.Yellow, fmt.Sprintf("if the limit is %d (assumed)", e.Lease.AssumedLimit))
+			row.addRemark(term.Yellow, fmt.Sprintf("if the delivery limit is %d (assumed)", e.Lease.AssumedLimit))
 		}
 	}
 
 	if len(e.Lease.Ranges) > 0 {
 		row.offsets = w.formatDeliveredOffsets(e.Lease.Ranges)
-		row.addRemark(term.Plain, term.Visible(underscoresToSpaces(e.Lease.Reason)))
+		row.addRemark(term.Plain, cmp.Or(endReasons[e.Lease.Reason], term.Visible(underscoresToSpaces(e.Lease.Reason))))
 		row.addRemark(term.Plain, "held "+formatMillis(e.Lease.Ranges[0].HeldMs))
 	}
 }
@@ -346,9 +373,9 @@ func (w *eventWriter) describeRequestCounts(e *story.Event, row *eventRow) {
 		result = cmp.Or(term.Visible(r.ErrorName), fmt.Sprint("error ", r.ErrorCode))
 	}
 
-	row.addRemark(row.style, fmt.Sprintf("%s for %d %s", result, r.Count, term.Visible(r.API)))
+	row.addRemark(row.style, result+" for "+english.Count(r.Count, term.Visible(r.API)+" request"))
 	if !r.Confirmed {
-		row.addRemark(term.Yellow, "unconfirmed")
+		row.addRemark(term.Yellow, "client not confirmed as a member")
 	}
 	if r.ErrorMessage != "" {
 		row.addRemark(term.Plain, term.Visible(strings.TrimSuffix(r.ErrorMessage, ".")))
@@ -366,7 +393,7 @@ func (w *eventWriter) describeControlEvent(e *story.Event, row *eventRow) {
 	row.action = term.Visible(e.Control.Kind)
 	switch e.Control.Kind {
 	case event.KindRules:
-		row.addRemark(term.Plain, "active: "+cmp.Or(term.Visible(e.Control.Detail), "none"))
+		row.addRemark(term.Plain, "active rules: "+cmp.Or(term.Visible(e.Control.Detail), "none"))
 	case event.KindLimited, event.KindLimitEnded:
 		if e.Control.Limit != nil {
 			w.describeFetchLimit(e.Control, row)
@@ -374,10 +401,12 @@ func (w *eventWriter) describeControlEvent(e *story.Event, row *eventRow) {
 	case event.KindUnanswered:
 		if f := e.Control.Fetches; f != nil {
 			row.addRemark(term.Plain,
-				fmt.Sprintf("fetches of group %s from broker %d: %d", term.Visible(f.Group), f.BrokerID, f.Count))
+				fmt.Sprintf("no response to %s of %s from broker %d", english.Count(f.Count, "fetch"),
+					english.Named("group", f.Group), f.BrokerID))
 		}
 	case "suppressed":
-		row.addRemark(term.Plain, english.Count(e.Control.LostEvents(), "event")+" of a flood without effect")
+		row.addRemark(term.Plain, english.Count(e.Control.LostEvents(), "event")+
+			" not logged: a flood of requests that changed nothing")
 		row.addRemark(term.Plain, term.Visible(e.Control.Detail))
 	case event.KindUnreachable, event.KindReachable:
 		row.addRemark(term.Plain, term.Visible(underscoresToSpaces(e.Control.Reason)+" at "+e.Control.Detail))

@@ -10,6 +10,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
 	"github.com/ackproxy/ackproxy/internal/inspect/source"
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
+	"github.com/ackproxy/ackproxy/internal/util/english"
 )
 
 // ErrNothingKnown means that a log has no story of a record.
@@ -81,7 +82,7 @@ func (f *Findings) Stories(group string) (chosen []*story.Story, err error) {
 		if group == "" || s.Record.Group == group {
 			chosen = append(chosen, s)
 		} else {
-			others = append(others, term.Visible(s.Record.Group))
+			others = append(others, english.Quote(s.Record.Group))
 		}
 	}
 
@@ -90,8 +91,8 @@ func (f *Findings) Stories(group string) (chosen []*story.Story, err error) {
 	case len(chosen) > 0:
 		return chosen, nil
 	case len(others) > 0:
-		return nil, fmt.Errorf("%w in group %s; groups that had it: %s. %s",
-			nothing, term.Visible(group), strings.Join(others, ", "), DescribeCoverage(f.Log.Proxies()))
+		return nil, fmt.Errorf("%w in group %s; groups that received the record: %s. %s",
+			nothing, english.Quote(group), strings.Join(others, ", "), DescribeCoverage(f.Log.Proxies()))
 	case len(f.Log.Streams) == 0:
 		return nil, fmt.Errorf("%w: the input has no audit log", nothing)
 	}
@@ -109,7 +110,7 @@ func (f *Findings) latestGapClause() string {
 		return ""
 	}
 	latest := slices.MaxFunc(all, func(a, b coverage.Gap) int { return a.To.Compare(b.To) })
-	text := fmt.Sprintf(", but lacks %s (until %s)", term.Visible(latest.What), formatLocalTime(latest.To))
+	text := fmt.Sprintf(", but is missing %s (until %s)", term.Visible(latest.What), formatLocalTime(latest.To))
 	if len(all) > 1 {
 		text += fmt.Sprintf(", the latest of %d gaps", len(all))
 	}
@@ -119,18 +120,6 @@ func (f *Findings) latestGapClause() string {
 // DescribeCoverage says whose logs were read.
 func DescribeCoverage(proxies []string) string {
 	const maxNames = 5
-	var names []string
-	for _, name := range proxies[:min(len(proxies), maxNames)] {
-		names = append(names, term.Visible(name))
-	}
-
-	if more := len(proxies) - maxNames; more > 0 {
-		names = append(names, fmt.Sprintf("%d more", more))
-	}
-
-	read := "The log of proxy %s was read."
-	if len(proxies) > 1 {
-		read = "The logs of the proxies %s were read."
-	}
-	return fmt.Sprintf(read, joinWithAnd(names)) + " Other proxies may know more."
+	return fmt.Sprintf("Source: the audit %s of %s. Events from other proxies, if any, are not included.",
+		english.OneOrMany(len(proxies), "log", "logs"), english.NamedList("proxy", proxies, maxNames))
 }

@@ -40,7 +40,7 @@ func (w *eventWriter) describeFetchLimit(c *event.Control, row *eventRow) {
 	case !terms.Pause:
 		effect = findings.LimitAmounts(&terms)
 	case terms.Leave:
-		effect = "paused and out of the group"
+		effect = "members removed from the group"
 	}
 
 	by := underscoresToSpaces(c.Reason)
@@ -66,10 +66,10 @@ func (w *eventWriter) describeFetchLimit(c *event.Control, row *eventRow) {
 		row.addRemark(term.Plain, "until "+formatLocalTime(c.Limit.Until))
 	}
 	if unstored := findings.DescribeUnsavedStartOffsets(c.Limit.Positions); unstored != "" {
-		row.addRemark(term.Plain, "it "+unstored)
+		row.addRemark(term.Plain, "the group "+unstored)
 	}
 	if c.Limit.AtStop {
-		row.addRemark(term.Plain, "because the proxy stops")
+		row.addRemark(term.Plain, "because the proxy is stopping")
 	}
-	row.addRemark(term.Dim, english.Count(c.Limit.Fetches, "fetch"))
+	row.addRemark(term.Dim, english.Count(c.Limit.Fetches, "fetch")+" affected")
 }

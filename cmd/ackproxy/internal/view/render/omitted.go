@@ -54,15 +54,7 @@ func describeRecipients(deliveries []*story.Delivery) string {
 		clients.add(d.To.Client())
 	}
 
-	var names []string
-	for _, name := range clients.texts[:min(len(clients.texts), maxNames)] {
-		names = append(names, term.Visible(name))
-	}
-
-	if more := len(clients.texts) - maxNames; more > 0 {
-		names = append(names, fmt.Sprintf("%d more", more))
-	}
-	return joinWithAnd(names)
+	return english.NamedList("client", clients.texts, maxNames)
 }
 
 // deliveryEnds has the words for how a delivery ended.
@@ -71,7 +63,7 @@ var deliveryEnds = map[story.State]string{
 	story.Released: "released",
 	story.Lapsed:   "not acknowledged",
 	story.Rejected: "rejected",
-	story.Archived: "given up",
+	story.Archived: "presumed archived",
 	story.NoRecord: "reported as empty",
 }
 
@@ -81,7 +73,7 @@ func OmittedDeliveries(deliveries []*story.Delivery) Sentence {
 	for _, d := range deliveries {
 		end, known := deliveryEnds[d.State]
 		if !known {
-			end = "with an unknown end"
+			end = "with an unknown outcome"
 		}
 		ends.add(end)
 	}
@@ -105,7 +97,7 @@ func (w *storyWriter) writeOmittedSteps(steps []story.Step) {
 	first := &steps[0]
 	took := elapsedClause(first.At, steps[len(steps)-1].At)
 	if len(kinds.texts) == 1 && kinds.texts[0] == event.AckRenew {
-		lead := fmt.Sprintf("%s asked for more time another %s", term.Visible(first.Event.Client()),
+		lead := fmt.Sprintf("%s renewed the lock another %s", clientSubject(first.Event),
 			english.Count(len(steps), "time"))
 		w.writeRow(first.At, term.Plain, lead, took+". The broker reported no error.")
 		return
@@ -124,7 +116,7 @@ func stepName(s *story.Step) string {
 		name = "late " + name
 	}
 	if s.ForwardedAckType != "" && s.ForwardedAckType != s.ClientAckType {
-		name += " sent as " + term.Visible(s.ForwardedAckType)
+		name += " changed to " + term.Visible(s.ForwardedAckType)
 	}
 	if verdict := s.Event.Verdict.State; verdict != event.VerdictAccepted {
 		name += " (" + term.Visible(underscoresToSpaces(verdict)) + ")"
@@ -138,5 +130,5 @@ func elapsedClause(first, last time.Time) string {
 	if !last.After(first) {
 		return ""
 	}
-	return ", within " + formatDuration(last.Sub(first))
+	return ", over " + formatDuration(last.Sub(first))
 }

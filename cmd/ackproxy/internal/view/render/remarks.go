@@ -31,7 +31,7 @@ func (o *offsetList) add(first, last event.Offset) {
 func (o *offsetList) format(look term.Theme) string {
 	const maxSpans = 3
 	if len(o.spans) > maxSpans {
-		return fmt.Sprintf("%d records from %d", o.records, o.spans[0].First)
+		return fmt.Sprintf("%d records (first offset %d)", o.records, o.spans[0].First)
 	}
 
 	var texts []string
@@ -68,7 +68,7 @@ func (w *eventWriter) describePolicyChanges(e *story.Event, row *eventRow) {
 
 	for _, to := range slices.Sorted(maps.Keys(byType)) {
 		all := byType[to]
-		row.addRemark(term.Cyan, all.format(w.look)+" sent as "+term.Visible(to))
+		row.addRemark(term.Cyan, all.format(w.look)+" changed to "+term.Visible(to))
 	}
 }
 
@@ -81,9 +81,9 @@ func (w *eventWriter) describeDeadLetters(e *story.Event, row *eventRow) {
 			all.add(r.First, r.Last)
 		}
 
-		text := "dead letter " + all.format(w.look)
+		text := "dead letter for " + all.format(w.look)
 		if deadLetters.State == event.LetterSpooled || deadLetters.State == event.LetterExisting {
-			text += " " + deadLetters.State
+			text += " (" + deadLetters.State + ")"
 		}
 
 		if deadLetters.State == event.LetterLost {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
+	"github.com/ackproxy/ackproxy/internal/util/english"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
@@ -15,7 +16,7 @@ var ackTypeLabels = map[string]struct {
 	text  string
 }{
 	"accept": {term.Green, "accepted it"}, "release": {term.Yellow, "released it"}, "reject": {term.Red, "rejected it"},
-	"renew": {term.Plain, "asked for more time"}, "gap": {term.Plain, "reported the offset as empty"},
+	"renew": {term.Plain, "renewed the lock"}, "gap": {term.Plain, "reported the offset as empty"},
 }
 
 // lapseReasonTexts describes the reasons for which a lease ends.
@@ -25,9 +26,9 @@ var lapseReasonTexts = map[string]string{
 	"connection_closed": "The connection was closed",
 	"broker_closed":     "The broker closed the connection",
 	"proxy_stopped":     "ackproxy was stopped",
-	"redelivered":       "The member got it again",
+	"redelivered":       "The member received the record again",
 	"leader_changed":    "The partition had moved to a new leader",
-	"released":          "It was released",
+	"released":          "The record was released",
 }
 
 // DescribeSteps returns the sentences about what happened during a delivery.
@@ -84,12 +85,12 @@ func (w *storyWriter) writeStep(d *story.Delivery, s *story.Step) {
 // writeDeadLetter writes where a dead letter went.
 func (w *storyWriter) writeDeadLetter(at time.Time, deadLetters *event.DeadLetters) {
 	if deadLetters.State == event.LetterLost {
-		w.writeRow(at, term.Alarm, "Policy "+term.Visible(deadLetters.Policy)+" lost the dead letter",
+		w.writeRow(at, term.Alarm, english.Named("Policy", deadLetters.Policy)+" lost the dead letter",
 			" from its spool.")
 		return
 	}
 	if deadLetters.State == event.LetterExisting {
-		w.writeRow(at, term.Cyan, "Policy "+term.Visible(deadLetters.Policy)+" wrote no dead letter",
+		w.writeRow(at, term.Cyan, english.Named("Policy", deadLetters.Policy)+" wrote no dead letter",
 			", because the record already is one.")
 		return
 	}
@@ -99,8 +100,8 @@ func (w *storyWriter) writeDeadLetter(at time.Time, deadLetters *event.DeadLette
 		where = " to its spool, for "
 	}
 
-	w.writeRow(at, term.Cyan, "Policy "+term.Visible(deadLetters.Policy)+" wrote a dead letter",
-		where+term.Visible(deadLetters.Topic)+missingPayloadClause(deadLetters)+".")
+	w.writeRow(at, term.Cyan, english.Named("Policy", deadLetters.Policy)+" wrote a dead letter",
+		where+english.Named("topic", deadLetters.Topic)+missingPayloadClause(deadLetters)+".")
 }
 
 func (w *storyWriter) writeAck(d *story.Delivery, s *story.Step) {
@@ -111,7 +112,7 @@ func (w *storyWriter) writeAck(d *story.Delivery, s *story.Step) {
 	}
 	if e.Verdict.Reason == event.ReasonAlreadySettled {
 		w.writeRow(s.At, term.Cyan, "Already settled",
-			": "+term.Visible(e.Client())+" sent "+term.Visible(s.ClientAckType)+", and ackproxy left that out.")
+			": "+clientName(e)+" sent "+ackTypeName(s.ClientAckType)+", which ackproxy did not forward.")
 		return
 	}
 
@@ -119,23 +120,22 @@ func (w *storyWriter) writeAck(d *story.Delivery, s *story.Step) {
 	if e.Verdict.State == "accepted" {
 		taken = " The broker reported no error."
 		if d.Overtaken && s.ForwardedAckType != event.AckRenew {
-			taken += " But it had already made the next delivery, so this had no effect."
+			taken += " But it had already redelivered the record, so this acknowledgement had no effect."
 		}
 	}
 
 	if s.Late {
 		label.style = term.Alarm
+		label.text = "sent a late " + ackTypeName(s.ClientAckType)
 		if s.IsRepeatedAck {
-			label.text += " in a second acknowledgement"
-		} else {
-			label.text += " too late"
+			label.text = "sent a second acknowledgement (" + ackTypeName(s.ClientAckType) + ")"
 		}
-		if s.Held > 0 {
-			label.text += ","
+		if d.Count > 0 {
+			label.text += fmt.Sprint(" for delivery ", d.Count)
 		}
 	}
 
-	w.writeRow(s.At, label.style, term.Visible(e.Client())+" "+label.text,
+	w.writeRow(s.At, label.style, clientSubject(e)+" "+label.text,
 		heldTimeClause(d, s)+ackRequestClause(e)+"."+taken)
 	for i := range e.Policy {
 		if text := policyText(&e.Policy[i], s, w.story.Record.Offset); text != "" {
@@ -155,7 +155,7 @@ func heldTimeClause(d *story.Delivery, s *story.Step) string {
 	case s.Held <= 0:
 		return ""
 	case d.Lock > 0 && d.Lock != s.Held && !s.Renewed:
-		return " after " + formatDuration(s.Held) + " of " + formatDuration(d.Lock)
+		return " after " + formatDuration(s.Held) + " (lock: " + formatDuration(d.Lock) + ")"
 	}
 	return " after " + formatDuration(s.Held)
 }
@@ -165,7 +165,7 @@ func ackRequestClause(e *story.Event) string {
 	case e.Request.ClosesSession:
 		return ", as it closed its session"
 	case e.Request.Carrier == "share_fetch":
-		return ", with its next fetch"
+		return ", in its next fetch request"
 	case e.Request.Carrier == "txn_share_acknowledge":
 		return ", in a transaction"
 	}
@@ -177,7 +177,7 @@ func (w *storyWriter) writeEndWithoutAck(d *story.Delivery, s *story.Step) {
 	e := s.Event
 	reason, ok := lapseReasonTexts[e.Lease.Reason]
 	if !ok {
-		reason = "The lease ended (" + term.Visible(e.Lease.Reason) + ")"
+		reason = "The delivery ended (" + term.Visible(e.Lease.Reason) + ")"
 	}
 	if s.Expired {
 		reason = lapseReasonTexts[event.ReasonLockTimeout]
@@ -188,7 +188,7 @@ func (w *storyWriter) writeEndWithoutAck(d *story.Delivery, s *story.Step) {
 		rest = ", which does not know of this delivery."
 	}
 	if &d.Steps[0] == s && e.Lease.Reason != event.ReasonReleased {
-		rest += " " + term.Visible(e.Client()) + " had not acknowledged the record."
+		rest += " " + clientSubject(e) + " had not acknowledged the record."
 	}
 	if e.Lease.Reason != event.ReasonReleased || &d.Steps[0] == s {
 		w.writeRow(s.At, term.Red, reason, rest)
@@ -203,7 +203,7 @@ func (w *storyWriter) writeEndWithoutAck(d *story.Delivery, s *story.Step) {
 	if w.story.AssumedLimit > 0 {
 		rest = ", if the delivery limit is %d."
 	}
-	w.writeRow(time.Time{}, term.Alarm, "That was its last delivery", fmt.Sprintf(rest, e.Lease.AssumedLimit))
+	w.writeRow(time.Time{}, term.Alarm, "That was the last allowed delivery", fmt.Sprintf(rest, e.Lease.AssumedLimit))
 }
 
 // writeBrokerResult writes the response of the broker, unless it was a plain success.
@@ -216,27 +216,29 @@ func (w *storyWriter) writeBrokerResult(s *story.Step) {
 		hasMessage := v.ErrorMessage != nil && *v.ErrorMessage != ""
 		switch {
 		case s.Late:
-			rest += " " + term.Visible(e.Client()) + " no longer held the record."
+			rest += " " + clientSubject(e) + " no longer held the record."
 		case hasMessage && (s.ForwardedAckType == event.AckRenew || v.ErrorName != "INVALID_RECORD_STATE"):
 			// For other acknowledgements, the message of that error says less than the sentences below.
-			rest += fmt.Sprintf(" It said: %.300q", *v.ErrorMessage)
+			rest += fmt.Sprintf(" Its message: %.300q", *v.ErrorMessage)
 		case v.Scope == "request":
 			rest += " The error applies to the whole request."
 		case e.Ack.Records > 1:
-			rest += fmt.Sprintf(" It refuses all %d records of the partition if the member does not hold one of them.",
+			rest += fmt.Sprintf(" The broker refuses all %d records of the partition in a request if the member "+
+				"does not hold one of them.",
 				e.Ack.Records)
 		}
 
-		w.writeRow(time.Time{}, term.Alarm, "The broker refused it: "+term.Visible(v.ErrorName), rest)
+		w.writeRow(time.Time{}, term.Alarm, "The broker refused the acknowledgement: "+term.Visible(v.ErrorName), rest)
 	case "not_sent":
 		suffix := "."
 		if v.ErrorName != "" {
 			suffix = ". The client was told " + term.Visible(v.ErrorName) + "."
 		}
-		w.writeRow(time.Time{}, term.Alarm, "The broker did not receive it", suffix)
+		w.writeRow(time.Time{}, term.Alarm, "The broker did not receive the acknowledgement", suffix)
 	default:
 		w.writeRow(time.Time{}, term.Alarm, "No response was seen",
-			" ("+term.Visible(underscoresToSpaces(v.Reason))+"). The broker may have applied it or not.")
+			" ("+term.Visible(underscoresToSpaces(v.Reason))+
+				"). The broker may or may not have applied the acknowledgement.")
 	}
 }
 
@@ -248,7 +250,7 @@ func policyText(a *event.Action, s *story.Step, offset int64) string {
 		return ""
 	}
 
-	text := "Policy " + term.Visible(a.Name)
+	text := english.Named("Policy", a.Name)
 	switch a.Action {
 	case "dry_run":
 		text += ", in a dry run, would " + describeDryRunAction(a, edit)
@@ -256,16 +258,17 @@ func policyText(a *event.Action, s *story.Step, offset int64) string {
 		if s.ForwardedAckType == "" || s.ForwardedAckType == s.ClientAckType {
 			return ""
 		}
-		text += " changed it to " + term.Visible(s.ForwardedAckType)
+		text += " changed the acknowledgement to " + ackTypeName(s.ForwardedAckType)
 	case "withhold":
 		if s.ForwardedAckType != "" {
 			return ""
 		}
-		text += " withheld it"
+		text += " withheld the acknowledgement"
 	case "failed":
 		return text + " failed: " + term.Visible(a.Error)
 	case "answer":
-		return "A policy responded to the client with " + term.Visible(a.ErrorName) + ". The broker did not send that"
+		return "A policy responded to the client with " + term.Visible(a.ErrorName) +
+			". That error did not come from the broker"
 	case "close":
 		return "A policy closed the connection"
 	case "pass":
@@ -293,13 +296,20 @@ func policyText(a *event.Action, s *story.Step, offset int64) string {
 func describeDryRunAction(a *event.Action, edit *event.EditRange) string {
 	switch a.Would {
 	case "change":
-		return "change it to " + term.Visible(edit.To)
+		return "change the acknowledgement to " + ackTypeName(edit.To)
 	case "delay":
-		return "delay it by " + formatMillis(a.DelayMs)
+		return "delay the acknowledgement by " + formatMillis(a.DelayMs)
 	case "close":
 		return "close the connection"
 	case "answer":
 		return "respond with an error"
 	}
-	return term.Visible(a.Would) + " it"
+	return term.Visible(a.Would) + " the acknowledgement"
 }
+
+func clientName(e *story.Event) string { return english.Named("client", e.Client()) }
+
+func clientSubject(e *story.Event) string { return english.Named("Client", e.Client()) }
+
+// ackTypeName returns a type of acknowledgement as Kafka's clients write it, as in "Release".
+func ackTypeName(name string) string { return english.Capitalize(term.Visible(name)) }

@@ -12,6 +12,7 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
 	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
+	"github.com/ackproxy/ackproxy/internal/util/english"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
@@ -92,7 +93,7 @@ func (w *storyWriter) renderStory() string {
 
 	w.writeLimits(s.Limits, s.Proxies)
 	title := fmt.Sprintf("%s/%d/%d", term.Visible(topic), r.Partition, r.Offset)
-	w.text.WriteString(w.look.Paint(term.Bold, title) + " in group " + term.Visible(r.Group) + ": " +
+	w.text.WriteString(w.look.Paint(term.Bold, title) + " in " + english.Named("group", r.Group) + ": " +
 		w.look.Paint(stateLabels[s.State].style, Headline(s)) + "\n")
 	w.writeWrapped(0, term.Plain, "", summarizeStory(s))
 	w.text.WriteByte('\n')
@@ -106,7 +107,7 @@ func (w *storyWriter) renderStory() string {
 
 	for i, gap := range s.Gaps {
 		if i == 0 {
-			w.text.WriteString("\n" + w.look.Paint(term.Yellow, "Not in the log:") + "\n")
+			w.text.WriteString("\n" + w.look.Paint(term.Yellow, "Missing from the audit log:") + "\n")
 		}
 		w.text.WriteString("  ")
 		w.writeWrapped(2, term.Plain, "", DescribeGap(gap))
@@ -123,7 +124,7 @@ func (w *storyWriter) renderStory() string {
 func DescribeGap(gap coverage.Gap) string {
 	text := term.Visible(gap.What)
 	if gap.Proxy != "" && !gap.NamesProxy {
-		text += " (proxy " + term.Visible(gap.Proxy) + ")"
+		text += " (" + english.Named("proxy", gap.Proxy) + ")"
 	}
 	return text + gapPeriodClause(gap)
 }
@@ -149,24 +150,17 @@ func summarizeStory(s *story.Story) string {
 	n := len(s.Deliveries)
 	times := fmt.Sprintf("Delivered %d times", n)
 	if s.Last.Count > n {
-		times = fmt.Sprintf("Delivered %d times; the log has %d of them", s.Last.Count, n)
+		times = fmt.Sprintf("Delivered %d times. The audit log has %d of these deliveries", s.Last.Count, n)
 	} else if n < 3 {
 		times = []string{"", "Delivered once", "Delivered twice"}[n]
 	}
 
 	text := times + ", to " + describeRecipients(s.Deliveries) + elapsedClause(first, last)
 	if s.ByClock {
-		text += ". Delivery counts do not tell the order, so the clocks of the proxies were used"
+		text += ". The delivery counts do not show the order of the deliveries, so they are ordered by the proxies' " +
+			"clocks"
 	}
 	return text + "."
-}
-
-// joinWithAnd joins names: "a, b and c".
-func joinWithAnd(names []string) string {
-	if n := len(names) - 1; n > 0 {
-		return strings.Join(names[:n], ", ") + " and " + names[n]
-	}
-	return strings.Join(names, "")
 }
 
 // writeTimeline writes the deliveries in their order, each with its steps. A member can still acknowledge a record when
@@ -213,7 +207,7 @@ func (w *storyWriter) writeDelivery(d *story.Delivery) {
 		lead = fmt.Sprintf("Delivery %d", d.Count)
 	}
 	if len(w.story.Proxies) > 1 {
-		rest += " through " + term.Visible(coverage.ProxyOf(d.To.Origin()))
+		rest += " through " + english.Named("proxy", coverage.ProxyOf(d.To.Origin()))
 	}
 
 	switch {
@@ -238,9 +232,9 @@ func describeClient(e *story.Event) string {
 		known = append(known, "address not logged")
 	}
 	if known == nil {
-		return term.Visible(e.Client())
+		return clientName(e)
 	}
-	return term.Visible(e.Client()) + " (" + strings.Join(known, ", ") + ")"
+	return clientName(e) + " (" + strings.Join(known, ", ") + ")"
 }
 
 // formatDuration formats a time span with about three digits.

@@ -61,17 +61,17 @@ func ExplainUndelivered(u *story.Undelivered) ExplainedUndelivered {
 var reasonHeadlines = map[story.Reason]string{
 	story.NoSuchOffset:    "there is no such offset",
 	story.NotARecord:      "there is no record at this offset",
-	story.Expired:         "no delivery in the log, and the record has expired",
+	story.Expired:         "no delivery in the log, and the topic no longer has the record",
 	story.Aborted:         "not delivered, its transaction was aborted",
-	story.OpenTransaction: "not delivered yet, it waits for an open transaction",
+	story.OpenTransaction: "not delivered yet, waiting for an open transaction",
 	story.NoGroup:         "not delivered, no share group is known to read the partition",
 	story.NoSuchGroup:     "the brokers know no such share group",
 	story.NotStarted:      "no delivery in the log, and the group has settled nothing in the partition",
 	story.NoMembers:       "not delivered yet, no member reads the partition",
 	story.Paused:          "no delivery yet, ackproxy has paused the deliveries",
-	story.Blocked:         "not delivered yet, it waits behind a blocked offset",
-	story.NotReached:      "no delivery yet, the group has not come this far",
-	story.Passed:          "no delivery in the log, and the group has passed it",
+	story.Blocked:         "not delivered yet, waiting behind a record that blocks the partition",
+	story.NotReached:      "no delivery yet, the group has not reached this offset",
+	story.Passed:          "no delivery in the log, but the group has moved past this offset",
 }
 
 // PrintUndelivered writes why a record has no delivery. command tells the story of the oldest unsettled record, and may
@@ -85,7 +85,7 @@ func PrintUndelivered(w io.Writer, u *story.Undelivered, command string) error {
 		fmt.Sprintf("%s/%d/%d", term.Visible(cmp.Or(r.Topic, r.TopicID)), r.Partition, r.Offset)))
 
 	if r.Group != "" {
-		t.text.WriteString(" in group " + term.Visible(r.Group))
+		t.text.WriteString(" in " + english.Named("group", r.Group))
 	}
 
 	t.text.WriteString(": " + t.look.Paint(term.Yellow, reasonHeadlines[u.Reason()]) + "\n")
@@ -99,7 +99,8 @@ func PrintUndelivered(w io.Writer, u *story.Undelivered, command string) error {
 
 	for i, gap := range u.Gaps[:min(len(u.Gaps), maxGaps)] {
 		if i == 0 {
-			t.text.WriteString("\n" + t.look.Paint(term.Yellow, "A delivery may be among what is not in the log:") +
+			t.text.WriteString("\n" + t.look.Paint(term.Yellow,
+				"A delivery may be among the events that are missing from the audit log:") +
 				"\n")
 		}
 		t.text.WriteString("  ")
@@ -137,17 +138,15 @@ func describeUndeliveredReason(u *story.Undelivered) []string {
 			return []string{"The name belongs to a consumer group, or to another type of group that is not a share group. Such a group acknowledges no single records."}
 		}
 		const maxNames = 10
-		var names []string
-		for _, name := range u.Others[:min(len(u.Others), maxNames)] {
-			names = append(names, term.Visible(name))
+		if len(u.Others) == 0 {
+			return []string{"Check the group's name."}
 		}
-		if len(names) == 0 {
-			return []string{"Check the name."}
-		}
-		return []string{"Check the name. Groups of this partition include " + joinWithAnd(names) + "."}
+		return []string{"Check the group's name. The groups that read this partition include " +
+			english.QuotedList(u.Others, maxNames) + "."}
 	case story.Aborted:
 		if !u.Group.ReadCommitted() {
-			return []string{"A group with share.isolation.level=read_committed never gets such a record. This group has passed it; its settings cannot be read."}
+			return []string{"A group with share.isolation.level=read_committed never gets such a record. " +
+				"This group has moved past the record; the group's settings cannot be read."}
 		}
 		return []string{"The group has share.isolation.level=read_committed, so it never gets this record."}
 	case story.OpenTransaction:
@@ -158,10 +157,10 @@ func describeUndeliveredReason(u *story.Undelivered) []string {
 	case story.NotStarted:
 		text := "The record is in the topic, but the group has no start offset for its partition."
 		if u.Group.Unassigned {
-			return []string{text + " No member has the partition."}
+			return []string{text + " The partition is assigned to no member."}
 		}
 		if u.Group.Assigned {
-			text += " A member has the partition."
+			text += " The partition is assigned to a member."
 		}
 		return append([]string{text}, describeAutoOffsetReset(u)...)
 	case story.NoMembers:
@@ -175,7 +174,8 @@ func describeUndeliveredReason(u *story.Undelivered) []string {
 			limit = fmt.Sprintf("%d offsets (%s)", u.Group.Window, limit)
 		}
 		return append(describeGroupProgress(u),
-			fmt.Sprintf("The broker delivers only a window of %s, which begins at offset %d until that is settled.",
+			fmt.Sprintf("The broker delivers only a window of %s, which begins at offset %d until that record is "+
+				"settled.",
 				limit, u.Oldest.Record.Offset))
 	case story.Passed:
 		return append(describeGroupProgress(u), describePossibleSkipCauses(u)...)
@@ -194,7 +194,7 @@ func describeGroupProgress(u *story.Undelivered) (sentences []string) {
 	if p := u.Progress; p.Started() {
 		switch offset := u.Record.Offset; {
 		case p.Highest.Offset < offset:
-			sentences = append(sentences, fmt.Sprintf("The highest offset that the group got is %d, at %s.",
+			sentences = append(sentences, fmt.Sprintf("The highest offset delivered to the group is %d, at %s.",
 				p.Highest.Offset, formatLocalTime(p.Highest.At)))
 		case p.Lowest.Offset > offset:
 			sentences = append(sentences, fmt.Sprintf("The group's deliveries in the log begin with offset %d, at %s.",
@@ -222,18 +222,18 @@ func describeGroupProgress(u *story.Undelivered) (sentences []string) {
 	if s := u.Oldest; s != nil {
 		through := ""
 		if len(u.Log.Proxies()) > 1 {
-			through = " through " + term.Visible(coverage.ProxyOf(s.Last.To.Origin()))
+			through = " through " + english.Named("proxy", coverage.ProxyOf(s.Last.To.Origin()))
 		}
 		sentences = append(sentences,
-			fmt.Sprintf("The oldest unsettled offset is %d (%s). %s got it at %s%s.", s.Record.Offset, Headline(s),
-				term.Visible(s.Last.To.Client()), formatLocalTime(s.Last.Began()), through))
+			fmt.Sprintf("The oldest unsettled offset is %d (%s). %s received it at %s%s.", s.Record.Offset, Headline(s),
+				clientSubject(s.Last.To), formatLocalTime(s.Last.Began()), through))
 	}
 	return sentences
 }
 
 // describePossibleSkipCauses names the ways in which a group gets beyond a record without an event about it.
 func describePossibleSkipCauses(u *story.Undelivered) []string {
-	unseen := "a member got it without these proxies, or while they wrote to another log"
+	unseen := "a member received the record without going through these proxies, or while they wrote to another log"
 	if len(u.Gaps) > 0 {
 		unseen = "its audit events are missing from the log, or " + unseen
 	}
@@ -268,5 +268,5 @@ func describeAutoOffsetReset(u *story.Undelivered) []string {
 		return nil
 	}
 	return []string{"The group has share.auto.offset.reset=" + term.Visible(u.Group.OffsetReset) +
-		", so it skips what is older when it begins."}
+		", so it skips older records when it first reads a partition."}
 }

@@ -90,7 +90,7 @@ function drawFrame(svg, { starts, step, until, bands = [] }, most, lanes) {
 function lanesOf(bands) {
   const lanes = [...new Set(bands.map(band => band.label))].map(label => bands.filter(band => band.label === label));
   if (lanes.length <= MOST_LANES) return lanes.toReversed();
-  const others = lanes.slice(MOST_LANES - 1), label = `${others.length} more: point at a column`;
+  const others = lanes.slice(MOST_LANES - 1), label = `${others.length} more rules: point at a column to see them`;
   return [others.flat().map(({ from, to }) => ({ label, from, to })), ...lanes.slice(0, MOST_LANES - 1).toReversed()];
 }
 
@@ -258,7 +258,7 @@ function describe(of, column) {
   return [
     h('p.quiet', `${clock(start)} to ${clock(end)}`),
     ...OUTCOMES.flatMap(name => row(name === 'expired' ? 'lock expired' : name, of[name]?.[column] ?? 0)),
-    ...row('waiting, at least', of.waiting?.[column]),
+    ...row('not yet delivered (minimum)', of.waiting?.[column]),
     ...row('lag', of.lag_lines?.flat().findLast(({ at }) => start <= at && at < start + of.step)?.lag),
     ...row('lag now', of.lag_now?.[column]),
     ...(of.bands ?? []).filter(band => band.from < end && (band.to ?? end) > start).map(band => h('p.quiet', short(band.label, 24))),

@@ -34,17 +34,18 @@ function drawTimeline(node, { accepted, failed }) {
 
 /** @type {Record<string, string>} */
 const TROUBLES = {
-  blocked: 'a partition is stuck', lost: 'records are lost', outlier: 'a bad member', lock_too_short: 'the lock is too short',
-  repeated: 'duplicates', log_incomplete: 'the log has a gap', unseen: 'records bypass the log', failing: 'work fails', slow: 'work is slow',
-  behind: 'falls behind', poison: 'a record stops members', broker: 'broker trouble', limited: 'deliveries are limited',
+  blocked: 'blocked partition', lost: 'lost records', outlier: 'outlier member', lock_too_short: 'lock too short',
+  repeated: 'possible duplicates', log_incomplete: 'gap in the audit log', unseen: 'records not in the log',
+  failing: 'processing failures', slow: 'slow processing', behind: 'backlog not draining', poison: 'possible poison record',
+  broker: 'broker problem', limited: 'limited deliveries',
 };
 /** @type {Record<string, string>} */
-const STATES = { ok: 'healthy', not_checked: 'not fully checked', ended: 'earlier: ', steady: 'as usual: ', unknown: 'perhaps: ' };
+const STATES = { ok: 'healthy', not_checked: 'not fully checked', ended: 'ended: ', steady: 'at the usual rate: ', unknown: 'possibly ongoing: ' };
 
 /** @type {Record<string, string>} */
 const BROKER_TROUBLES = {
-  unreachable: 'brokers unreachable', throttled: 'a quota throttles', no_leader: 'no partition leader',
-  dead_letter_topic: 'DLQ unavailable',
+  unreachable: 'brokers unreachable', throttled: 'throttled by a broker quota', no_leader: 'no partition leader',
+  dead_letter_topic: 'dead letters not written',
 };
 
 /** @type {(kind: string) => string} */
@@ -118,7 +119,7 @@ export function showGroups({ total, matching, rows }, troubled, selected) {
     showGroup(node, row, troubles.get(row.group));
     node.querySelector('button')?.setAttribute('aria-current', String(row.group === selected));
   });
-  fill($('groups-title'), { total: troubled.length ? `${number(troubled.length)} of ${number(total)} in trouble` : number(total) });
+  fill($('groups-title'), { total: troubled.length ? `${number(troubled.length)} of ${number(total)} with findings` : number(total) });
   const remarks = [];
   if (matching < total) remarks.push(`The search finds ${number(matching)} of ${number(total)}.`);
   if (rows.length < matching) remarks.push(`Search to see ${number(matching - rows.length)} more.`);

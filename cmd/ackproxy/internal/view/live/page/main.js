@@ -102,14 +102,14 @@ function words(w) {
   const size = w.end - w.start + 1, limit = 2000,              // default of the brokers' limit for records in flight
     offset = grid.hover ?? w.start, say = offset => describe(grid.run(offset), w, now());
   fill($('window'), {
-    name: `${short(w.topic, 16)}/${w.partition}`, group: `group ${short(w.group, 20)}`, size: `${number(w.in_flight)} in flight${'lag' in w ? `, lag ${number(w.lag)}` : ''}`,
-    waits: !size ? 'Nothing is in flight.' : grid.hover === undefined ? 'Oldest record in flight:' : 'Record',
-    first: size ? number(offset) : '', why: size ? `, ${say(offset)}` : '',
+    name: `${short(w.topic, 16)}/${w.partition}`, group: `group ${short(w.group, 20)}`, size: `${plural(w.in_flight, 'record')} in flight${'lag' in w ? `, lag ${number(w.lag)}` : ''}`,
+    waits: !size ? 'Nothing is in flight.' : grid.hover === undefined ? 'Oldest record in flight: offset' : 'Offset',
+    first: size ? String(offset) : '', why: size ? `, ${say(offset)}` : '',
   });
   $('blocker').querySelector('button').hidden = !size;
   $('window-title').parentNode.title = `${w.topic}/${w.partition} in group ${w.group}`;
   $('window').classList.toggle('full', size > 0.9 * limit);
-  const slider = { valuemin: w.runs[0]?.[0] ?? 0, valuemax: w.end, valuenow: chosen, valuetext: `${number(chosen)}, ${say(chosen)}` };
+  const slider = { valuemin: w.runs[0]?.[0] ?? 0, valuemax: w.end, valuenow: chosen, valuetext: `${chosen}, ${say(chosen)}` };
   for (const [name, value] of Object.entries(slider)) $('grid').setAttribute('aria-' + name, value);
   legend(w);
   story.tick(now(), grid.run(chosen)?.[5]);
@@ -183,10 +183,10 @@ function select(group) {
 
 const LESSON = [
   [[0, 0, 'acquired', 1, 0, 0], 'Held by a member. Each member has a letter and a colour.'],
-  [[0, 0, 'accepted', 1], 'Accepted. Settled records are flat.'],
-  [[0, 0, 'released', 2], 'Will be delivered again. The number is the delivery count.'],
-  [[0, 0, 'lapsed', 1], 'Not acknowledged: the lock expired, or the member is gone. Will be delivered again.'],
-  [[0, 0, 'archived', 5], 'Archived by the broker after its last delivery.'],
+  [[0, 0, 'accepted', 1], 'Accepted. Settled records are drawn as flat bars.'],
+  [[0, 0, 'released', 2], 'Released, and waiting for redelivery. The number is the delivery count.'],
+  [[0, 0, 'lapsed', 1], 'Not acknowledged: the lock expired, or the member is gone. Waiting for redelivery.'],
+  [[0, 0, 'archived', 5], 'Archived by the broker at the delivery limit.'],
 ];
 
 /** Before the first share group, the page shows how to connect one, and explains its symbols. */

@@ -1,23 +1,25 @@
 // The panels around the open window: problems, rates, and the list of windows.
 import { $, ago, clock, fill, number, plural, repeat, seconds } from './dom.js';
 import { short } from './names.js';
+import { fillSentences, quote, say } from './prose.js';
 import { belongsToRules, whereToRun } from './rules.js';
 import { oldest, scale, strip } from './window.js';
 import { notCovered, titleWithoutNotes } from './summary.js';
 
-const ANOMALIES = { ack_not_held: 'the member apparently did not hold the record', late_ack: 'the lock had expired' };
+const ANOMALIES = { ack_not_held: 'for records that it apparently did not hold', late_ack: 'after the lock had expired' };
+const named = (kind, name) => `${kind} ${quote(short(name, 20))}`;
 
 /** One sentence for each kind of problem. The first value says whether it is urgent. */
 const sentences = {
-  lock_ending: (n, now) => [true, `${short(n.client_id, 20)} holds ${plural(n.records, 'record')}; the first lock, in ${short(n.topic, 20)}/${n.partition}, ends in ${seconds(n.until - now)}`],
-  audit_gap: n => [true, `${plural(n.lost, 'audit event')} lost: ${n.reason.replace('_', ' ')}${n.proxy ? `, on ${short(n.proxy)}` : ''}`],
-  page_behind: n => [false, `This page missed ${plural(n.lost, 'event')}, because there were too many at once. The audit log has them`],
-  dead_letters_refused: n => [true, `No topic accepts ${plural(n.records, 'dead letter')} of policy ${n.policy}. Run ackproxy dlq inspect -c FILE with the configuration of the proxy to see why`],
-  dead_letters_waiting: n => [false, `${plural(Math.ceil(n.bytes / 1024), 'KiB', 'KiB')} of dead letters of policy ${n.policy} wait in the spool`],
-  chaos_armed: (n, now) => [!n.dry_run, `Chaos scenario ${n.scenario} is armed${n.proxy ? ` on ${n.proxy}` : ''} for another ${ago(n.until - now)}: ${n.dry_run ? 'a dry run, without faults' : 'faults are injected'}`],
-  payload_missing: n => [true, `${plural(n.records, 'dead letter')} of ${short(n.topic, 20)} without the payload: ${n.reason}`],
-  policy_failed: n => [false, `Policy ${n.policy} failed ${plural(n.times, 'time')}: ${n.error}. Action taken: ${n.did}`],
-  anomaly: n => [false, `${plural(n.times, 'acknowledgement')}${n.client_id ? ` of ${short(n.client_id, 20)}` : ''} in ${short(n.topic, 20)}: ${ANOMALIES[n.anomaly] ?? n.anomaly.replaceAll('_', ' ')}.`],
+  lock_ending: (n, now) => [true, `${named('Client', n.client_id ?? '')} is holding ${plural(n.records, 'record')}. The first lock expires in ${seconds(n.until - now)} (partition ${short(n.topic, 20)}/${n.partition}).`],
+  audit_gap: n => [true, `${plural(n.lost, 'audit event was', 'audit events were')} lost${n.proxy ? ` on ${named('proxy', n.proxy)}` : ''}: ${n.reason.replaceAll('_', ' ')}.`],
+  page_behind: n => [false, `This page missed ${plural(n.lost, 'event')}, because there were too many at once. The audit log has them.`],
+  dead_letters_refused: n => [true, `No topic accepts ${plural(n.records, 'dead letter')} of ${named('policy', n.policy)}. To see why, run ackproxy dlq inspect -c FILE with the proxy's configuration.`],
+  dead_letters_waiting: n => [false, `${plural(Math.ceil(n.bytes / 1024), 'KiB', 'KiB')} of dead letters of ${named('policy', n.policy)} are waiting in the proxy's spool.`],
+  chaos_armed: (n, now) => [!n.dry_run, `${named('Chaos scenario', n.scenario)} is armed${n.proxy ? ` on ${named('proxy', n.proxy)}` : ''} for another ${ago(n.until - now)}: ${n.dry_run ? 'it is a dry run, without faults' : 'faults are being injected on purpose'}.`],
+  payload_missing: n => [true, `${plural(n.records, 'dead letter')} from ${named('topic', n.topic)} ${n.records === 1 ? 'has' : 'have'} no payload: ${n.reason}.`],
+  policy_failed: n => [false, `${named('Policy', n.policy)} failed ${plural(n.times, 'time')}: ${n.error}. Action taken: ${n.did}.`],
+  anomaly: n => [false, `${n.client_id ? named('Client', n.client_id) : 'A client'} sent ${plural(n.times, 'acknowledgement request')} ${ANOMALIES[n.anomaly] ?? `with the anomaly ${quote(n.anomaly)}`} (${named('topic', n.topic)}).`],
 };
 
 /** The kinds that come with their sentence and are not urgent. */
@@ -27,7 +29,7 @@ const CALM = ['topic_skipped', 'more_findings', 'repeated', 'log_incomplete', 'l
 function sentence(note, now) {
   const ordered = note.kind === 'limited' && ['rule', 'easing'].includes(note.reason);
   const [urgent, text] = sentences[note.kind]?.(note, now) ?? [!CALM.includes(note.kind) && !note.until && !ordered, note.lead ?? note.text], of = note.groups ?? [];
-  const names = of.slice(0, 3).map(name => short(name, 20)).join(', ') + (of.length > 3 ? ` and ${of.length - 3} more` : '');
+  const names = of.slice(0, 3).map(name => quote(short(name, 20))).join(', ') + (of.length > 3 ? ` and ${of.length - 3} more` : '');
   return [urgent, of.length ? `${of.length > 1 ? 'Groups' : 'Group'} ${names}: ${text}` : text];
 }
 
@@ -46,9 +48,9 @@ export function notes(all, now, otherGroups, proxy, summary) {
   const urgent = items.filter(item => sentence(item, now)[0]).length + otherGroups;
   fill($('urgent'), { urgent: urgent ? `${plural(urgent, 'urgent problem')}` : '' });
   document.title = urgent ? `(${urgent}) ackproxy` : 'ackproxy';
-  $('attention-title').textContent = items.length ? 'Needs a look' : titleWithoutNotes(summary, now);
-  $('not-covered').textContent = notCovered(summary, items.length > 0, proxy?.program);
-  $('injected').textContent = items.filter(item => item.kind === 'faults_injected').map(item => item.text).join(' ');
+  $('attention-title').textContent = items.length ? 'Needs attention' : titleWithoutNotes(summary, now);
+  say($('not-covered'), notCovered(summary, items.length > 0, proxy?.program));
+  say($('injected'), items.filter(item => item.kind === 'faults_injected').map(item => item.text).join(' '));
   repeat($('notes'), 't-note', items.filter(item => item.kind !== 'faults_injected'), (node, item) => {
     const [bad, text] = sentence(item, now);
     node.classList.toggle('bad', bad);
@@ -63,21 +65,22 @@ function timeOf(note, now) {
   return note.time ? `${ago(now - note.time)} ago` : '';
 }
 
-const INFERRED = 'The log suggests this, but does not prove it.';
+const INFERRED = 'This finding is inferred: the audit log suggests it, but does not prove it.';
 
 /** Shows a note as one sentence. The rest unfolds, and its command can be copied. */
 function showNote(node, note, text, time, proxy) {
   const evidence = [note.details, ...note.evidence ?? [], note.basis === 'inferred' && INFERRED].filter(Boolean);
   const unfolds = evidence.length > 0 || Boolean(note.explanation || placeOf(note));
   const command = note.command ?? note.end_command ?? '';
-  const purpose = (note.command ? 'To stop the harm' : 'To remove that rule') + whereToRun(proxy);
+  const purpose = (note.command ? 'Suggested mitigation' : 'To remove that rule') + whereToRun(proxy);
   const needs = note.needs ? `${note.needs} ` : '';
   const details = node.querySelector('details'), identity = `${note.kind} ${note.topic} ${note.client_id} ${note.since}`;
   if (node.identity !== identity) details.open = false;
   node.identity = identity;
   if (node.fields?.command.textContent !== command) fill(node, { copy: 'Copy' });
-  fill(node, { text: unfolds ? text : '', plain: unfolds ? '' : text + (time && ` (${time})`), time, advice: note.explanation ?? '', purpose: needs + purpose, command });
-  repeat(details.querySelector('ul'), 't-evidence', evidence, (item, line) => fill(item, { text: line }));
+  fill(node, { time, command });
+  fillSentences(node, { text: unfolds ? text : '', plain: unfolds ? '' : text + (time && ` (${time})`), advice: note.explanation ?? '', purpose: needs + purpose });
+  repeat(details.querySelector('ul'), 't-evidence', evidence, say);
   details.hidden = !unfolds;
   node.querySelector('.place').hidden = !placeOf(note);
   node.querySelector('.command').hidden = !command;
@@ -89,7 +92,7 @@ export function placeOf(note) {
   return note.topic && 'partition' in note ? note : undefined;
 }
 
-const NAMES = { accept: 'Accept', release: 'Release', reject: 'Reject', again: 'Redelivered', lapsed: 'Lock expired', refused: 'Refused' };
+const NAMES = { accept: 'Accepted', release: 'Released', reject: 'Rejected', again: 'Redelivered', lapsed: 'Lock expired', refused: 'Ack refused' };
 
 export function rates({ group, series, errors }) {
   $('rates-of').textContent = short(group, 5) || '10 min';
@@ -104,7 +107,7 @@ export function rates({ group, series, errors }) {
   });
 }
 
-const METRICS = { lapsed: 'Expired', refused: 'Refused', again: 'Redelivered' };
+const METRICS = { lapsed: 'Lock expired', refused: 'Ack refused', again: 'Redelivered' };
 let measure;
 
 export function windows({ matching, late, rows }, now, query) {

@@ -1,5 +1,6 @@
 // The table of proxies. The server writes its texts, which are those of "ackproxy status".
 import { $, fill, h, plural } from './dom.js';
+import { say } from './prose.js';
 
 /**
  * @typedef {{ text: string, marked?: boolean }} Cell
@@ -39,7 +40,7 @@ function showProxy(body, { cells, remarks = [] }, columns) {
   });
   second.hidden = !remarks.length;
   second.cells[0].colSpan = cells.length;
-  write(second.cells[0], remarks.map(remark => `It ${remark}.`).join(' '));
+  say(second.cells[0], remarks.map(remark => `This proxy ${remark}.`).join(' '));
 }
 
 /**
@@ -50,7 +51,7 @@ function showProxy(body, { cells, remarks = [] }, columns) {
 export function showProxies({ columns, rows, scope, marked }) {
   $('proxies')?.toggleAttribute('hidden', !rows.length);
   $('proxies-marked')?.toggleAttribute('hidden', !marked);
-  fill($('proxies-marked'), { text: `${plural(marked, 'proxy needs', 'proxies need')} a look` });
+  fill($('proxies-marked'), { text: `${plural(marked, 'proxy needs', 'proxies need')} attention` });
   fill($('proxies-scope'), { text: scope.join(' ') });
   const head = $('proxy-columns');
   if (head && !head.children.length) head.append(...columns.map(name => h('th', { scope: 'col' }, name)));

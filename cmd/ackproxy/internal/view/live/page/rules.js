@@ -1,9 +1,10 @@
 // The rules of the selected group: its limits, what its proxies have in force, and what has acted on it.
 import { $, copy, fill, h, number, repeat } from './dom.js';
+import { fillSentences, say } from './prose.js';
 
 /**
- * @typedef {{ name: string, dry_run?: boolean, text?: string }} Rule
- * @typedef {{ proxies: string, rules?: Rule[], omitted?: number, others?: number, stale?: boolean }} RuleList
+ * @typedef {{ name: string, dry_run?: boolean, match?: string, action?: string, note?: string }} Rule
+ * @typedef {{ where: string, rules?: Rule[], omitted?: number, others?: number, stale?: boolean }} RuleList
  * @typedef {{ lists?: RuleList[], unknown?: string[], lone_proxy?: boolean }} Rules
  * @typedef {{ kind: string, text: string, until?: number, end_unknown?: boolean, rule?: string, reason?: string, explanation?: string,
  *   limit_id?: number, evidence?: string[], needs?: string, end_command?: string }} Note `until` is set for a limit that is not known to last.
@@ -32,7 +33,8 @@ export function belongsToRules(note, all) {
  * @returns {void}
  */
 function showLimit(node, { text, evidence = [], needs = '', end_command = '' }, where) {
-  const { fields } = fill(node, { text, evidence: [...evidence, needs, `To remove the rule${where}:`].join(' '), command: end_command });
+  const { fields } = fill(node, { command: end_command });
+  fillSentences(node, { text, evidence: [...evidence, needs, `To remove the rule${where}:`].join(' ') });
   const details = /** @type {HTMLElement} */ (node.querySelector('details'));
   const button = /** @type {HTMLElement} */ (node.querySelector('button'));
   details.hidden = !end_command;
@@ -46,7 +48,7 @@ function showLimit(node, { text, evidence = [], needs = '', end_command = '' }, 
  */
 export function whereToRun({ program, lacks_file }) {
   if (program?.startsWith('kubectl ')) return '';
-  return lacks_file ? ', with --configmap NAMESPACE/NAME or --rules FILE added' : ', on the machine of the proxy';
+  return lacks_file ? ' (add --configmap NAMESPACE/NAME or --rules FILE)' : " (run on the proxy's host)";
 }
 
 /**
@@ -57,7 +59,8 @@ export function whereToRun({ program, lacks_file }) {
  */
 function paragraphs(id, texts) {
   const node = /** @type {HTMLElement} */ ($(id));
-  if (node.textContent !== texts.join('')) node.replaceChildren(...texts.map(text => h('p', text)));
+  while (node.children.length > texts.length) node.lastElementChild?.remove();
+  texts.forEach((text, i) => say(node.children[i] ?? node.appendChild(h('p')), text));
 }
 
 /**
@@ -68,21 +71,26 @@ function paragraphs(id, texts) {
  * @param {Set<string | undefined>} stated the rules that a limit already describes
  * @returns {void}
  */
-function showList(node, { proxies, rules = [], omitted = 0, others = 0, stale = false }, loneProxy, stated) {
+function showList(node, { where, rules = [], omitted = 0, others = 0, stale = false }, loneProxy, stated) {
   const unstated = rules.filter(rule => !stated.has(rule.name));
   const remarks = [];
-  if (omitted) remarks.push(`The status has no room for the names of ${number(omitted)} more.`);
-  if (stale) remarks.push('The file is broken or missing, so these are earlier rules.');
-  const none = others ? `None for this group on ${proxies}.` : `None on ${proxies}.`;
-  const title = rules.length || omitted ? `On ${proxies}, for the groups that they match:` : none;
+  if (omitted) remarks.push(`Rules whose names the proxy did not report: ${number(omitted)}.`);
+  if (stale) remarks.push('The rules file is broken or missing, so the previous rules are still active.');
+  const none = others ? `No rules for this group on ${where}.` : `No rules on ${where}.`;
+  const title = rules.length || omitted ? `Rules on ${where} (each applies only to the groups that it matches):` : none;
   const allStated = rules.length > 0 && !unstated.length && !omitted && !stale;
-  fill(node, {
+  fillSentences(node, {
     proxies: loneProxy || allStated ? '' : title,
     remarks: remarks.join(' '),
     others: others ? `Rules for other groups: ${number(others)}.` : '',
   });
   repeat(node.querySelector('ul'), 't-rule', unstated, (/** @type {HTMLElement} */ item, /** @type {Rule} */ rule) => {
-    fill(item, { name: rule.dry_run ? `${rule.name} (dry run)` : rule.name, text: rule.text ?? '' });
+    fill(item, {
+      name: rule.dry_run ? `${rule.name} (dry run)` : rule.name,
+      match: rule.match ? `Match: ${rule.match}` : '',
+      action: rule.action ? `Action: ${rule.action}` : '',
+      note: rule.note ? `Note: ${rule.note}` : '',
+    });
   });
 }
 

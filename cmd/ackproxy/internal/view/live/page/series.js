@@ -2,12 +2,12 @@
 import { $, clock, fill, number, repeat } from './dom.js';
 import { showChart } from './chart.js';
 import { short } from './names.js';
+import { say } from './prose.js';
 
-/** @typedef {{ name: string, detail?: string, label?: string, values: (number | null)[] }} Row */
+/** @typedef {{ title: string, label?: string, values: (number | null)[] }} Row */
 /** @typedef {import('./chart.js').Series & { group: string, rows?: Row[], context?: string[] }} Series */
 
-/** @type {(row: Row) => string} */
-const sectionOf = row => row.detail ? `${row.name}: ${row.detail}` : row.name;
+
 
 const compact = new Intl.NumberFormat('en', { notation: 'compact' });
 
@@ -21,7 +21,7 @@ const compact = new Intl.NumberFormat('en', { notation: 'compact' });
 function showRow(node, row, section) {
   const top = Math.max(1, ...section.flatMap(one => one.values.map(n => n ?? 0)));
   node.classList.toggle('first', row === section[0]);
-  fill(node, { name: row === section[0] ? sectionOf(row) : '', label: short(row.label ?? '', 20) });
+  fill(node, { name: row === section[0] ? row.title : '', label: short(row.label ?? '', 20) });
   node.title = row.label ?? '';
   repeat(node.lastElementChild, 't-series-cell', row.values, (/** @type {HTMLElement} */ cell, /** @type {number | null} */ n) => {
     cell.textContent = n === null ? '' : n < 100_000 ? number(n) : compact.format(n);
@@ -42,13 +42,13 @@ export function showSeries(series) {
   $('series-empty')?.toggleAttribute('hidden', rows.length > 0);
   fill($('series-head'), { title: `Records per ${step_ms / 1000}\u00a0s` });
   showChart(rows.length ? series : {});
-  fill($('series-context'), { text: context.join(' ') });
+  say($('series-context'), context.join(' '));
   repeat($('series-columns'), 't-series-column', columns, (/** @type {HTMLElement} */ node, /** @type {string} */ at) => {
     const time = clock(Date.parse(at));
     node.textContent = time.endsWith(':00') ? time.slice(0, -3) : time.slice(-3);
   });
   repeat($('series-rows'), 't-series', rows, (/** @type {HTMLElement} */ node, /** @type {Row} */ row) => {
-    showRow(node, row, rows.filter(other => sectionOf(other) === sectionOf(row)));
+    showRow(node, row, rows.filter(other => other.title === row.title));
   });
   if (showsLatest) table.scrollLeft = table.scrollWidth;   // unless the user has scrolled back
 }

@@ -1,12 +1,13 @@
 // The story of one record, in the words of `ackproxy explain`.
-import { clock, copy, h, lasting, number, plural, seconds } from './dom.js';
+import { clock, copy, h, lasting, plural, seconds } from './dom.js';
 import { short } from './names.js';
+import { prose } from './prose.js';
 
 /** Quotes a text for a shell if necessary. The names of groups come from clients, so they can contain anything. */
 const quoted = text => /^[\w.:@-]+$/.test(text) ? text : `'${text.replaceAll("'", `'\\''`)}'`;
 
 /** Shows the sum of deliveries that the story does not tell one by one. */
-const omitted = ({ at, said: [{ lead, rest }] }) => h('li', h('p.when', h('time', clock(Date.parse(at))), h('b', lead)), h('p', rest));
+const omitted = ({ at, said: [{ lead, rest }] }) => h('li', h('p.when', h('time', clock(Date.parse(at))), h('b', lead)), h('p', prose(rest)));
 
 export class Story {
   program = 'ackproxy';
@@ -25,7 +26,7 @@ export class Story {
     if (version && version === this.version) return;
     this.version = version;
     this.live = null;
-    const where = h('p.where', { title: topic }, `${short(topic, 12)}/${partition}/`, h('b', number(offset)));
+    const where = h('p.where', { title: topic }, `${short(topic, 12)}/${partition}/`, h('b', String(offset)));
     const here = location.host === '127.0.0.1:9464' || this.program.startsWith('kubectl ') ? '' : `--admin ${quoted(location.host)}`;
     const only = /\p{C}/u.test(group) ? '' : `--group ${quoted(group)}`;   // quotes do not stop a terminal from acting on control characters
     const words = [`${this.program} explain ${topic}/${partition}/${offset}`, only, here].filter(Boolean);
@@ -35,15 +36,15 @@ export class Story {
     const { says, deliveries, next, missing, coverage, event_count, ...json } = answer;
     const whole = 'explain?' + new URLSearchParams({ group, topic, partition, offset });
     const open = this.node.querySelector('details')?.open;
-    const brief = text => deliveries.reduce((all, d) => all.replace(d.client_id, () => short(d.client_id)), text);
+    const brief = text => prose(text, name => deliveries.some(d => d.client_id === name) ? short(name) : name);
     this.holds = [];
     this.node.replaceChildren(...[
       where,
-      ...(answer.limits ?? []).map(limit => h('p', h('b', limit.text))),
-      h(`p.state.${answer.state}`, answer.state === 'acquired' ? `held by ${short(deliveries.at(-1).client_id)}` : says),
+      ...(answer.limits ?? []).map(limit => h('p', h('b', prose(limit.text)))),
+      h(`p.state.${answer.state}`, answer.state === 'acquired' ? ['held by client ', h('code.name', short(deliveries.at(-1).client_id))] : prose(says)),
       h('ol', deliveries.map(delivery => delivery.omitted ? omitted(delivery) : this.delivery(delivery, badge, json.proxies.length > 1)), h('li.next', h('p', brief(next)))),
-      missing.length > 0 && h('div.missing', h('b', 'Not in the log'), missing.map(text => h('p', text))),
-      h('p.quiet.missing', coverage),
+      missing.length > 0 && h('div.missing', h('b', 'Missing from the audit log'), missing.map(text => h('p', prose(text)))),
+      h('p.quiet.missing', prose(coverage)),
       command,
       h('details', { open: Boolean(open) }, h('summary', 'As JSON'), h('pre', JSON.stringify(json, null, 2)),
         h('a', { href: whole, download: `${topic}-${partition}-${offset}.json` }, `Download it with ${plural(event_count, 'audit event')}`)),
@@ -53,15 +54,15 @@ export class Story {
 
   delivery({ count, at, lock_ms, held_ms, client_id, principal, address, proxy, member, said, renewals }, badge, fleet) {
     const bar = h('i'), text = h('span.num'), from = Date.parse(at), hold = { bar, text, lock: lock_ms, from, renewed: renewals > 0 };
-    const brief = words => words.replace(client_id, () => short(client_id));
+    const brief = words => prose(words, name => name === client_id ? short(name) : name);
     this.measure(hold, held_ms);
     this.holds.push(hold);
     return h('li',
       h('p.when', h('time', clock(from)), h('b', count ? `Delivery ${count}` : 'Delivered')),
       h('p.to', member !== undefined && badge(member), h('b', { title: client_id }, short(client_id)), ' ', h('span', { title: principal }, short(principal)),
-        h('br'), h('span.quiet', address || 'address not logged'), ...fleet ? [h('br'), h('span.quiet', `through ${short(proxy)}`)] : []),
-      lock_ms > 0 && h('div.lock', { title: 'Time held, against the lock' }, h('span.bar', bar), text),
-      said.map(({ bad, lead, rest }) => h('p', h(bad ? 'b.bad' : 'b', brief(lead)), brief(rest).replace(/(\d) (?=ms|s|min|h)/g, '$1\u00a0'))));
+        h('br'), h('span.quiet', address || 'address not logged'), ...fleet ? [h('br'), h('span.quiet', `through proxy ${short(proxy)}`)] : []),
+      lock_ms > 0 && h('div.lock', { title: 'Hold time, compared with the lock duration' }, h('span.bar', bar), text),
+      said.map(({ bad, lead, rest }) => h('p', h(bad ? 'b.bad' : 'b', brief(lead)), brief(rest).map(part => part.replace?.(/(\d) (?=ms|s|min|h)/g, '$1\u00a0') ?? part))));
   }
 
   /** Shows how long a record was held. `left` is the rest of the lock, while a member holds the record. */
@@ -71,7 +72,7 @@ export class Story {
     bar.className = used > 0.8 && !renewed ? 'bad' : '';
     if (!held) text.textContent = `locked for ${seconds(lock)}`;
     else if (renewed) text.textContent = `held ${lasting(held)}, renewed`;
-    else text.textContent = `held ${(held / 1000).toFixed(held < 9950 ? 1 : 0)} of ${seconds(lock)}`;
+    else text.textContent = `held ${(held / 1000).toFixed(held < 9950 ? 1 : 0)}\u00a0s (lock: ${seconds(lock)})`;
   }
 
   /** Updates the time of the delivery that lasts. `until` is the end of its lock, which Renews move. */

@@ -1,4 +1,4 @@
-// The head of the selected group: its name, its lag, its dead letters and the three answers.
+// The head of the selected group: its name, its lag, its dead letters and the three checks.
 import { $, clock, fill, lasting, number, plural } from './dom.js';
 import { short } from './names.js';
 
@@ -7,6 +7,7 @@ import { short } from './names.js';
  * @property {string} group
  * @property {Record<string, string> | null} checks
  * @property {Record<string, string> | null} reasons
+ * @property {Record<string, string>} [labels] the check results in words
  * @property {Record<string, string[]>} [ongoing] the kinds of findings that go on
  * @property {number} [lag] of the topics for which it is known
  * @property {number} [topics_without_lag]
@@ -21,23 +22,18 @@ import { short } from './names.js';
  */
 
 const QUESTIONS = ['accounted', 'succeeds', 'keeps_up'];
-/** @type {Record<string, string>} */
-const ANSWERS = { ok: 'Yes', finding: 'No', not_checked: 'Not known' };
 
 /**
- * Returns the words for an answer, and its class. Trouble that has ended is no plain "No", and neither is a limit. But what was
- * lost stays so.
+ * Returns the words for the result of a check, and its class. Only a problem that needs an action is red.
  * @param {Summary} summary
  * @param {string} question
  * @returns {[string, string]}
  */
-function answerTo({ checks, ongoing = {}, begins_late, since = 0 }, question) {
-  const answer = checks?.[question] ?? 'not_checked', kinds = ongoing[question] ?? [];
-  if (answer === 'ok' && question === 'accounted' && begins_late) return [`Since ${clock(since)}`, answer];
-  if (answer !== 'finding' || question === 'accounted') return [ANSWERS[answer], answer];
-  if (!kinds.length) return ['Trouble earlier', ''];
-  if (kinds.every(kind => kind === 'repeated')) return ['With repeats', ''];
-  return kinds.every(kind => kind === 'limited') ? ['Paused or limited', ''] : [ANSWERS[answer], answer];
+function resultOf({ checks, labels = {}, ongoing = {}, begins_late, since = 0 }, question) {
+  const result = checks?.[question] ?? 'not_checked', label = labels[question] ?? 'Not checked', kinds = ongoing[question] ?? [];
+  if (result === 'ok' && question === 'accounted' && begins_late) return [`${label} since ${clock(since)}`, result];
+  const isMild = result === 'finding' && question !== 'accounted' && kinds.every(kind => ['repeated', 'limited'].includes(kind));
+  return [label, isMild ? '' : result];
 }
 
 /** Without the lag, a group that has had no delivery for so long may be idle or stuck. */
@@ -52,11 +48,11 @@ const LONG_WITHOUT_DELIVERY_MS = 30_000;
 export function titleWithoutNotes({ checks, lag, last_delivery, begins_late, ongoing = {}, since = 0 }, now) {
   if (ongoing.keeps_up?.includes('limited')) {
     const isIncomplete = lag === undefined || QUESTIONS.some(question => checks?.[question] === 'not_checked');
-    return `No findings apart from the active rules${isIncomplete ? ', but not all is known' : ''}`;
+    return `No findings apart from the active rules${isIncomplete ? ', but some checks could not run' : ''}`;
   }
-  if (lag === undefined && last_delivery && now - last_delivery > LONG_WITHOUT_DELIVERY_MS) return `No delivery since ${clock(last_delivery)}: idle or stuck`;
-  if (!QUESTIONS.every(question => checks?.[question] === 'ok')) return 'No findings, but not all is known';
-  return begins_late ? `Nothing stands out since ${clock(since)}` : 'Nothing stands out';
+  if (lag === undefined && last_delivery && now - last_delivery > LONG_WITHOUT_DELIVERY_MS) return `No delivery since ${clock(last_delivery)}: the group is idle or stuck`;
+  if (!QUESTIONS.every(question => checks?.[question] === 'ok')) return 'No findings, but some checks could not run';
+  return begins_late ? `No findings since ${clock(since)}` : 'No findings';
 }
 
 /**
@@ -68,7 +64,7 @@ export function titleWithoutNotes({ checks, lag, last_delivery, begins_late, ong
  */
 export function notCovered({ checks, reasons, begins_late, since = 0 }, hasFindings, program = 'ackproxy') {
   const open = hasFindings ? [] : QUESTIONS.filter(question => checks?.[question] === 'not_checked').map(question => reasons?.[question] ?? '');
-  if (begins_late) open.push(`This page begins at ${clock(since)}. For the time before, run ${program} report.`);
+  if (begins_late) open.push(`This page has data only since ${clock(since)}. For earlier events, run ${program} report.`);
   return [...new Set(open)].join(' ');
 }
 
@@ -83,7 +79,7 @@ function lagRemark({ lag, lag_at, topics_without_lag, partitions_without_lag, ol
   if (lag_at) remarks.push(`at ${clock(lag_at)}`);
   if (partitions_without_lag) remarks.push(`not known for ${plural(partitions_without_lag, 'partition')}`);
   if (topics_without_lag) remarks.push(`not known for ${plural(topics_without_lag, 'topic')}`);
-  if (oldest_waiting_ms) remarks.push(`the oldest has waited at least ${lasting(oldest_waiting_ms)}`);
+  if (oldest_waiting_ms) remarks.push(`the oldest record has waited at least ${lasting(oldest_waiting_ms)}`);
   return remarks.join('; ');
 }
 
@@ -107,7 +103,7 @@ export function showSummary(summary, members) {
   const own = members.rows.find(row => row.group === summary.group);
   const { fields } = fill($('summary'), {
     name: short(summary.group, 14),
-    members: own ? `${plural(own.members, 'member')}, ${number(own.held)} held` : 'no member seen with records',
+    members: own ? `${plural(own.members, 'member')}, ${plural(own.held, 'record')} in flight` : 'no member has received records recently',
     lag: summary.lag === undefined ? 'not known' : number(summary.lag),
     lag_remark: lagRemark(summary),
     letters: lettersText(summary),
@@ -115,7 +111,7 @@ export function showSummary(summary, members) {
   });
   fields.name.title = summary.group;
   for (const question of QUESTIONS) {
-    const [words, className] = answerTo(summary, question);
+    const [words, className] = resultOf(summary, question);
     fill($('summary'), { [question]: words });
     fields[question].className = className;
     fields[question].parentNode.title = summary.reasons?.[question] ?? 'The group has had no delivery in the last 10 minutes.';

@@ -1,5 +1,5 @@
 // Draws the windows of share partitions. Settled records are flat. Held records are tall, and fill up as their lock runs.
-import { lasting, number, seconds } from './dom.js';
+import { lasting, seconds } from './dom.js';
 import { short } from './names.js';
 
 const LETTERS = 'abcdefghijkmnopqrstuvwxyz';               // 25 letters and 6 colours give 150 different members
@@ -109,7 +109,7 @@ function heldFor(run, lock, now) {
   if (!since) return '';
   if (!until) return ` for ${lasting(now - since)}`;
   if (until - since > lock + 50) return ` for ${lasting(now - since)}, renewed for another ${seconds(until - now)}`;
-  return ` for ${seconds(now - since)} of ${seconds(until - since)}`;
+  return ` for ${seconds(now - since)} (lock: ${seconds(until - since)})`;
 }
 
 /** Chooses one cell width for all lines of a list, so that they can be compared. Three of four windows fit with one cell for each record. */
@@ -192,7 +192,7 @@ export class Grid {
     g.textAlign = 'right';
     g.textBaseline = 'alphabetic';
     g.font = `${0.75 * unit}px ${ink.font}`;
-    for (let step = Math.ceil(unit / height), row = step - 1; row < rows && (top + row) * columns <= window.end; row += step) g.fillText(number((top + row) * columns), gutter - 8, (row + 1) * height - 2);
+    for (let step = Math.ceil(unit / height), row = step - 1; row < rows && (top + row) * columns <= window.end; row += step) g.fillText(String((top + row) * columns), gutter - 8, (row + 1) * height - 2);
     const [x, y] = this.place(window.start);
     g.fillStyle = ink.ink;
     g.fillRect(x - 2, y, 2, height);
@@ -215,6 +215,6 @@ export function describe(run, window, now) {
     released: `released${after}, will be delivered again`, lapsed: `not acknowledged${after}, will be delivered again`,
     accepted: `accepted${times}`, rejected: `rejected, no dead letter${times}`,
     dead_lettered: `dead letter written${lacksPayload ? ' without its payload' : ''}${times}`, archived: `archived${after}, no dead letter`,
-    unknown: 'unknown: the log does not show what became of it', no_record: 'there is no record at this offset',
+    unknown: 'unknown: the log does not show what happened to it', no_record: 'there is no record at this offset',
   }[state] + (assumedLimit ? `, if the delivery limit is ${assumedLimit} (assumed)` : '');
 }

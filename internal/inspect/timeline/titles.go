@@ -1,0 +1,62 @@
+package timeline
+
+import (
+	"cmp"
+	"strings"
+
+	"github.com/ackproxy/ackproxy/policy/audit/event"
+)
+
+// This file has the words for rows. Their names and details are values that scripts depend on, so they stay as they
+// are.
+
+// The details of MedianResponse and LongestResponse.
+const (
+	WithPolicies = "with policies"
+	WithFetch    = "with a fetch"
+	EmptyFetch   = "empty fetch"
+)
+
+var measureTitles = map[*Measure]string{
+	Paused:          "seconds paused",
+	Limited:         "seconds limited",
+	Arrived:         "arrived in the topic",
+	LockEnded:       "not acknowledged",
+	LastDelivery:    "reached delivery limit",
+	Policy:          "policy action",
+	MembersLeft:     "members that left",
+	Lock:            "lock duration, ms",
+	MedianResponse:  "median ack response, ms",
+	LongestResponse: "longest ack response, ms",
+	Proxy:           "proxy reported",
+}
+
+type measureDetail struct {
+	measure *Measure
+	detail  string
+}
+
+var rowTitles = map[measureDetail]string{
+	{measure: Lag, detail: LagNow}:                        "lag now",
+	{measure: Lag, detail: LagBeyondLog}:                  "not yet delivered (minimum)",
+	{measure: LockEnded, detail: event.ReasonLockTimeout}: "lock expired",
+	{measure: MedianResponse, detail: WithFetch}:          "median ack response, ms (includes fetch wait)",
+	{measure: MedianResponse, detail: WithPolicies}:       "median ack response, ms (includes policies)",
+	{measure: LongestResponse, detail: EmptyFetch}:        "longest empty fetch, ms",
+}
+
+// title returns the name and the detail of a row for a person.
+func (r *Row) title() string {
+	if title, ok := rowTitles[measureDetail{measure: r.measure, detail: r.Detail}]; ok {
+		return title
+	}
+
+	name := cmp.Or(measureTitles[r.measure], r.Name)
+	switch {
+	case r.Detail == "":
+		return name
+	case r.measure == LockEnded:
+		return name + ": " + strings.ReplaceAll(r.Detail, "_", " ")
+	}
+	return name + ": " + r.Detail
+}
