@@ -202,6 +202,7 @@ func newFindingAroundTopic(kind Kind, t *ledger.Topic, during ledger.Span, befor
 }
 
 func (f *Finding) setTextAroundTopic(before, after string) {
+	f.around = textAroundTopic{before: before, after: after}
 	f.Text = before + topicName(f.Topic) + after
 }
 

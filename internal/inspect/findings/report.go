@@ -163,8 +163,9 @@ type Finding struct {
 	topicID       string   // if set, it tells the topic from others with its name
 	groups        []string // if set, it concerns only these
 	span          ledger.Span
-	isFitLockOnly bool       // for Limited: the rule has only fit_lock
-	questions     []Question // the checks that it fails; nil means the check of its kind
+	around        textAroundTopic // if set, findings about other topics can share the sentence
+	isFitLockOnly bool            // for Limited: the rule has only fit_lock
+	questions     []Question      // the checks that it fails; nil means the check of its kind
 }
 
 // Remedy is what would stop the harm of a finding.

@@ -206,11 +206,16 @@ func (p *printer) printScreenWithLayout(s *screen, l layout) {
 		}
 	}
 
-	shown := s.ranked[:l.findings]
+	hasEnded := func(f *finding) bool { return !f.MayBeOngoing() }
+	shown := slices.Concat(slices.DeleteFunc(slices.Clone(s.ranked[:l.findings]), hasEnded),
+		slices.DeleteFunc(slices.Clone(s.ranked[:l.findings]), (*finding).MayBeOngoing))
 	printed := map[string]bool{}
 	for i, f := range shown {
 		if i == 0 || l.evidence {
 			fmt.Fprintln(p.w)
+		}
+		if i == 0 || hasEnded(f) != hasEnded(shown[i-1]) {
+			p.printPeriodHeading(f)
 		}
 		p.printScreenFinding(f, l, printed)
 	}

@@ -85,6 +85,14 @@ func truncatedNameCell(name string) string {
 	return term.Visible(cmp.Or(name, emptyCell))
 }
 
+// topicCell tells a deleted topic from its successor, which has the same name.
+func topicCell(t *findings.Topic) string {
+	if t.Deleted {
+		return truncatedNameCell(t.Topic) + " (deleted)"
+	}
+	return truncatedNameCell(t.Topic)
+}
+
 func numberCells(all ...int64) (cells []string) {
 	for _, n := range all {
 		cells = append(cells, english.GroupDigits(n))
@@ -171,7 +179,7 @@ func outcomeTable(topics []findings.Topic) table {
 		counts := numberCells(row.Delivered, row.Accepted, row.Released, row.Rejected, row.Refused, row.GivenUp,
 			row.DeadLettered, row.Held)
 		t.rows = append(t.rows,
-			slices.Concat([]string{truncatedNameCell(row.Group), truncatedNameCell(row.Topic)}, counts, []string{lag}))
+			slices.Concat([]string{truncatedNameCell(row.Group), topicCell(&row)}, counts, []string{lag}))
 	}
 
 	t.dropEmptyColumns("archived", "dead letters")
@@ -202,7 +210,7 @@ func holdTimeTable(topics []findings.Topic) table {
 		}
 
 		t.rows = append(t.rows,
-			slices.Concat([]string{truncatedNameCell(row.Group), truncatedNameCell(row.Topic), lock},
+			slices.Concat([]string{truncatedNameCell(row.Group), topicCell(&row), lock},
 				holdTimeCells(row.Hold, row.Hold.P50Ms, row.Hold.P99Ms, row.Hold.MaxMs),
 				numberCells(row.Expired, row.Late),
 				numberCells(accepted[:]...)))

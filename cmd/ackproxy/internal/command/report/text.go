@@ -310,7 +310,28 @@ var kindStyles = map[findings.Kind]term.Style{
 	findings.Broker: term.Alarm, findings.Lost: term.Alarm, findings.LogIncomplete: term.Bold,
 }
 
+// printFindings prints the findings that may go on, and then those that have ended.
 func (p *printer) printFindings(all []finding) {
+	for _, ongoing := range []bool{true, false} {
+		part := slices.DeleteFunc(slices.Clone(all), func(f finding) bool { return f.MayBeOngoing() != ongoing })
+		if len(part) > 0 {
+			fmt.Fprintln(p.w)
+			p.printPeriodHeading(&part[0])
+			p.printFirstFindingsOfEachKind(part)
+		}
+	}
+}
+
+// printPeriodHeading begins the ongoing findings, or the ended ones.
+func (p *printer) printPeriodHeading(first *finding) {
+	heading := "Ended findings:"
+	if first.MayBeOngoing() {
+		heading = "Ongoing findings:"
+	}
+	fmt.Fprintln(p.w, p.look.Paint(term.Bold, heading))
+}
+
+func (p *printer) printFirstFindingsOfEachKind(all []finding) {
 	seen := map[findings.Kind]int{}
 	omitted := map[findings.Kind]int{}
 	for i := range all {
@@ -382,12 +403,20 @@ func (p *printer) printFinding(f *finding) {
 	for _, evidence := range f.Evidence {
 		p.printWrapped(term.Plain, indent+"- ", indent+"  ", evidence)
 	}
-	if f.Advice != "" {
-		p.printWrapped(term.Plain, indent, indent, f.Advice)
+	advice := []string{f.Advice}
+	if f.Remedy != nil { // the effect of the command gets a paragraph
+		advice = []string{f.AdviceBesideRemedy, f.Remedy.Effect}
+	}
+	for _, paragraph := range advice {
+		if paragraph != "" {
+			p.printWrapped(term.Plain, indent, indent, paragraph)
+		}
 	}
 	p.printRuleEditCommand("Fix", f.Command, f)
 	p.printRuleEditCommand("To lift the limit", f.End, f)
-	p.printCommand("Inspect", f.Next)
+	for _, command := range append([]string{f.Next}, f.otherNext...) {
+		p.printCommand("Inspect", command)
+	}
 	p.printReplayCommands(f.Replay)
 }
 

@@ -245,7 +245,7 @@ func (p *printer) printGroupDetails(d *document) {
 		p.printTimeline(&g)
 	}
 
-	p.printFindings(findingsWithoutGroup(d))
+	p.printFindingsWithoutGroup(d)
 	if len(shown) < len(d.Groups) {
 		fmt.Fprintf(p.w, "\n--group NAME --full shows the details and the timeline of one group. "+
 			"--all shows all %d groups.\n",
@@ -253,4 +253,9 @@ func (p *printer) printGroupDetails(d *document) {
 	} else if len(d.Pods) > 0 {
 		p.printTables(d.Report)
 	}
+}
+
+// printFindingsWithoutGroup follows the groups' timelines, so its findings need no heading to set them apart.
+func (p *printer) printFindingsWithoutGroup(d *document) {
+	p.printFirstFindingsOfEachKind(findingsWithoutGroup(d))
 }

@@ -309,13 +309,15 @@ func (a *analysis) findingNotes(q *query, target remedy.Target) []Note {
 	order = lossesFirst(order, all)
 
 	var notes []Note
-	for _, i := range order {
-		if len(notes) < maxFindingNotes || (all[i].Ongoing && len(notes) < maxOngoingNotes) {
-			notes = append(notes, findingNote(&all[i], target))
+	sets := findings.GroupByTopic(all, order)
+	for _, set := range sets {
+		f := findings.Merge(all, set)
+		if len(notes) < maxFindingNotes || (f.Ongoing && len(notes) < maxOngoingNotes) {
+			notes = append(notes, findingNote(&f, target))
 		}
 	}
 
-	if more := len(order) - len(notes); more > 0 {
+	if more := len(sets) - len(notes); more > 0 {
 		notes = append(notes, Note{Kind: "more_findings", Text: q.omittedNotesHint("findings", more)})
 	}
 	return notes

@@ -8,7 +8,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ackproxy/ackproxy/internal/inspect/findings"
+	"github.com/ackproxy/ackproxy/internal/inspect/limitlog"
 	"github.com/ackproxy/ackproxy/internal/inspect/triage"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
 // Limits of one viewer's list. Brokers allow 1,000 members in a group. The search field reaches those beyond.
@@ -90,20 +93,22 @@ type groupsView struct {
 type groupView struct {
 	Group   string       `json:"group"`
 	Members int          `json:"members"`
+	Removed int          `json:"removed,omitempty"` // of Members
 	Held    int64        `json:"held"`
 	List    []memberView `json:"worst"` // all members that match the filter; the one with the oldest record is first
 }
 
 type memberView struct {
-	N      int                `json:"n"`
-	ID     string             `json:"member_id"`
-	Client string             `json:"client_id"`
-	Proxy  string             `json:"proxy,omitempty"` // if there are several
-	Held   int64              `json:"held"`
-	Oldest int64              `json:"oldest_ms"` // age of its oldest record, across Renews
-	Late   bool               `json:"late"`
-	Idle   int64              `json:"idle_ms"` // time since its last event
-	Rates  map[string]float64 `json:"rates"`   // records a second
+	N       int                `json:"n"`
+	ID      string             `json:"member_id"`
+	Client  string             `json:"client_id"`
+	Proxy   string             `json:"proxy,omitempty"` // if there are several
+	Held    int64              `json:"held"`
+	Oldest  int64              `json:"oldest_ms"` // age of its oldest record, across Renews
+	Late    bool               `json:"late"`
+	Removed bool               `json:"removed,omitempty"` // a rule keeps it out of the group
+	Idle    int64              `json:"idle_ms"`           // time since its last event
+	Rates   map[string]float64 `json:"rates"`             // records a second
 }
 
 // shouldShowMember reports whether a member still belongs on the page.
@@ -119,12 +124,20 @@ func (m *model) shouldShowMember(actor *member, now time.Time) bool {
 // groupViews returns all groups with all their members. The group with the oldest record is first.
 func (m *model) groupViews(members []*member, now time.Time) []groupView {
 	byName := map[string]groupView{}
+	removals := slices.DeleteFunc(slices.Clone(m.analysis.latest.Limits), func(l findings.FetchLimit) bool {
+		return !l.Leave || l.DryRun || l.LeaveUnseen || l.State != limitlog.Active
+	})
 	for _, actor := range members {
 		group := byName[actor.group]
 		group.Group = actor.group
 		group.Members++
 		group.Held += actor.held
-		group.List = append(group.List, m.memberView(actor, now))
+		view := m.memberView(actor, now)
+		view.Removed = slices.ContainsFunc(removals, actor.isRemovedBy)
+		if view.Removed {
+			group.Removed++
+		}
+		group.List = append(group.List, view)
 		byName[actor.group] = group
 	}
 
@@ -137,6 +150,12 @@ func (m *model) groupViews(members []*member, now time.Time) []groupView {
 	return slices.SortedFunc(maps.Values(byName), func(a, b groupView) int {
 		return cmp.Or(cmp.Compare(b.List[0].Oldest, a.List[0].Oldest), strings.Compare(a.Group, b.Group))
 	})
+}
+
+func (actor *member) isRemovedBy(removal findings.FetchLimit) bool {
+	isNamed := slices.ContainsFunc(removal.Members, func(m event.LimitedMember) bool { return m.MemberID == actor.id })
+	return removal.Group == actor.group && (isNamed || (removal.AllMembers && slices.Contains(removal.Proxies,
+		actor.proxy)))
 }
 
 func (m *model) memberView(actor *member, now time.Time) memberView {

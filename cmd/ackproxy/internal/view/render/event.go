@@ -31,9 +31,9 @@ type eventWriter struct {
 	// Focus, if set, chooses the ranges of an acknowledgement whose type gets the columns.
 	Focus func(event.Range) bool
 	// TopicName, if set, names the topic of a line that has only its id. It may return "".
-	TopicName func(id string) string
-	widths    [4]int // widths of the columns; they grow with their content, up to maxColumnWidth
-	buf       bytes.Buffer
+	TopicName  func(id string) string
+	firstProxy string // of the first event; once another proxy follows, Proxy is set
+	buf        bytes.Buffer
 }
 
 // NewEventWriter returns a writer to w, which can be a terminal. group says whether to show the group.
@@ -43,12 +43,13 @@ func NewEventWriter(w io.Writer, group bool) *eventWriter {
 		look:      term.DetectTheme(term.IsTerminal(w), os.Getenv),
 		columns:   term.Columns(w),
 		showGroup: group,
-		widths:    [4]int{8, 8, 10, 9},
 	}
 }
 
-// maxColumnWidth limits the width of a column. Longer text shifts only its own line.
-const maxColumnWidth = 28
+// columnWidths has the widths for the client, the action, the partition and the offsets. Longer text shifts only its
+// own
+// line, and only until a later column has room to spare.
+var columnWidths = [...]int{12, 7, 10, 11}
 
 // Write implements io.Writer. Lines that are not events are written unchanged.
 func (w *eventWriter) Write(lines []byte) (int, error) {
@@ -142,8 +143,11 @@ func (w *eventWriter) writeEvent(e *story.Event) {
 	if w.showGroup && e.Target.Group != "" {
 		row.addRemark(term.Dim, "group "+term.Visible(e.Target.Group))
 	}
+	proxy := coverage.ProxyOf(e.Origin())
+	w.firstProxy = cmp.Or(w.firstProxy, proxy)
+	w.Proxy = w.Proxy || (proxy != "" && proxy != w.firstProxy)
 	if w.Proxy {
-		row.addRemark(term.Dim, "proxy "+term.Visible(coverage.ProxyOf(e.Origin())))
+		row.addRemark(term.Dim, "proxy "+term.Visible(proxy))
 	}
 	w.writeRow(e.At(), &row)
 }
@@ -157,25 +161,22 @@ func (w *eventWriter) writeRow(at time.Time, row *eventRow) {
 
 	w.buf.WriteString(w.look.Paint(term.Dim, when))
 	used := len(when)
-	gap := 0
+	column := used + 2
 	for i, c := range []remark{
 		{term.Plain, row.client},
 		{row.style, row.action},
 		{term.Plain, row.partition},
 		{term.Plain, row.offsets},
 	} {
-		n := utf8.RuneCountInString(c.text)
-		w.widths[i] = max(w.widths[i], min(n, maxColumnWidth))
-		if n > 0 {
-			w.buf.WriteString(strings.Repeat(" ", gap+2) + w.look.Paint(c.style, c.text))
-			used = used + gap + 2 + n
-			gap = max(0, w.widths[i]-n)
-		} else {
-			gap += 2 + w.widths[i]
+		if c.text != "" {
+			gap := max(column-used, 2)
+			w.buf.WriteString(strings.Repeat(" ", gap) + w.look.Paint(c.style, c.text))
+			used += gap + utf8.RuneCountInString(c.text)
 		}
+		column += columnWidths[i] + 2
 	}
 
-	before := strings.Repeat(" ", gap+2)
+	before := strings.Repeat(" ", max(column-used, 2))
 	for i, r := range row.remarks {
 		used += len(before) + utf8.RuneCountInString(r.text)
 		if i > 0 && w.columns > 0 && used > w.columns {

@@ -24,11 +24,11 @@ func describeLimits(limits []*limitlog.Limit, proxies []string) (described []fin
 
 // writeLimits writes how the proxies have paused or limited the group's deliveries.
 func (w *storyWriter) writeLimits(limits []*limitlog.Limit, proxies []string) {
-	for _, l := range describeLimits(limits, proxies) {
-		w.writeWrapped(0, term.Plain, "", l.Text)
-	}
 	if len(limits) > 0 {
 		w.text.WriteByte('\n')
+	}
+	for _, l := range describeLimits(limits, proxies) {
+		w.writeWrapped(0, term.Plain, "", l.Text)
 	}
 }
 

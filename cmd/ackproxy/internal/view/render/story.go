@@ -91,7 +91,6 @@ func (w *storyWriter) renderStory() string {
 		topic = r.TopicID
 	}
 
-	w.writeLimits(s.Limits, s.Proxies)
 	title := fmt.Sprintf("%s/%d/%d", term.Visible(topic), r.Partition, r.Offset)
 	w.text.WriteString(w.look.Paint(term.Bold, title) + " in " + english.Named("group", r.Group) + ": " +
 		w.look.Paint(stateLabels[s.State].style, Headline(s)) + "\n")
@@ -105,6 +104,7 @@ func (w *storyWriter) renderStory() string {
 		w.writeDLQInspectCommand()
 	}
 
+	w.writeLimits(s.Limits, s.Proxies)
 	for i, gap := range s.Gaps {
 		if i == 0 {
 			w.text.WriteString("\n" + w.look.Paint(term.Yellow, "Missing from the audit log:") + "\n")

@@ -80,7 +80,7 @@ func PrintUndelivered(w io.Writer, u *story.Undelivered, command string) error {
 	const maxGaps = 5
 	t := &storyWriter{look: term.DetectTheme(term.IsTerminal(w), os.Getenv), columns: term.Columns(w)}
 	r := &u.Record
-	t.writeLimits(u.Limits(), u.Log.Proxies())
+
 	t.text.WriteString(t.look.Paint(term.Bold,
 		fmt.Sprintf("%s/%d/%d", term.Visible(cmp.Or(r.Topic, r.TopicID)), r.Partition, r.Offset)))
 
@@ -97,6 +97,7 @@ func PrintUndelivered(w io.Writer, u *story.Undelivered, command string) error {
 		t.text.WriteString("This command shows the history of that offset:\n  " + command + "\n")
 	}
 
+	t.writeLimits(u.Limits(), u.Log.Proxies())
 	for i, gap := range u.Gaps[:min(len(u.Gaps), maxGaps)] {
 		if i == 0 {
 			t.text.WriteString("\n" + t.look.Paint(term.Yellow,

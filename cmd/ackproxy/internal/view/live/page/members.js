@@ -12,10 +12,11 @@ import { key } from './window.js';
  * @property {number} held
  * @property {number} oldest_ms
  * @property {boolean} late
+ * @property {boolean} [removed] a rule keeps it out of the group
  * @property {number} idle_ms
  * @property {Record<string, number>} rates records a second; those that are 0 are absent
  */
-/** @typedef {{ group: string, members: number, held: number, worst: Member[] }} Group */
+/** @typedef {{ group: string, members: number, removed?: number, held: number, worst: Member[] }} Group */
 /** @typedef {{ total: number, members: number, omitted: number, rows: Group[] }} Groups */
 /** @typedef {Member & { group: string, named: boolean }} Row `named` says that a finding is about the member. */
 /** @typedef {{ kind: string, group?: string, proxy?: string, client_id?: string }} Note */
@@ -71,7 +72,7 @@ function sortValue(member, sort) {
  */
 function showMember(node, member, filter) {
   const idle = isIdle(member);
-  const details = [member.proxy && short(member.client_id, 10), idle && `idle for ${ago(member.idle_ms)}`];
+  const details = [member.proxy && short(member.client_id, 10), member.removed ? 'removed' : idle && `idle for ${ago(member.idle_ms)}`];
   const { fields } = fill(node, {
     name: short(member.proxy ?? member.client_id, 10.5),
     details: details.filter(Boolean).join(' · '),
@@ -102,6 +103,7 @@ export function showMembers(all, notes, filter, sort) {
   }));
   rows.sort((a, b) => sortValue(b, sort) - sortValue(a, sort) || Number(b.named) - Number(a.named) || byName(a, b));
   const count = rows.length < all.members ? `${number(rows.length)} of ${number(all.members)}` : number(all.members);
-  fill($('members-total'), { total: count + (all.omitted ? '; search to see the others' : '') });
+  const removed = all.rows.reduce((sum, group) => sum + (group.removed ?? 0), 0);
+  fill($('members-total'), { total: count + (removed ? ` (${number(removed)} removed)` : '') + (all.omitted ? '; search to see the others' : '') });
   repeat($('member-rows'), 't-member', rows, (/** @type {HTMLElement} */ node, /** @type {Row} */ member) => showMember(node, member, filter));
 }

@@ -35,11 +35,20 @@ function sentence(note, now) {
 
 const LOSSES = ['lost', 'payload_missing', 'dead_letters_refused'];
 
-/** Orders the problems: an active pause, losses, other urgent problems, and the rest. */
+/** Orders the problems: an active pause, losses, other urgent problems, the rest, and what has ended. */
 function rank(note, all, now) {
   if (note.kind === 'limited' && all.some(other => other.pauses && other.limit_id === note.limit_id)) return 0;
-  if (LOSSES.includes(note.kind)) return 1;
+  if (LOSSES.includes(note.kind)) return hasEnded(note) ? 1 : 1.5;
+  if (hasEnded(note)) return 4;
   return sentence(note, now)[0] ? 2 : 3;
+}
+
+const hasEnded = note => Boolean(note.basis && note.until && !note.end_unknown);
+
+/** Returns the heading under which a problem stands. A loss needs an action even after it has ended, so it stays at the top. */
+function headingOf(note) {
+  if (!hasEnded(note)) return 'Ongoing';
+  return LOSSES.includes(note.kind) ? 'Ended, but the records are still lost' : 'Ended';
 }
 
 /** Shows the problems of the selected group and of the proxies. The title of the tab also counts the other groups whose trouble goes on. */
@@ -51,7 +60,11 @@ export function notes(all, now, otherGroups, proxy, summary) {
   $('attention-title').textContent = items.length ? 'Needs attention' : titleWithoutNotes(summary, now);
   say($('not-covered'), notCovered(summary, items.length > 0, proxy?.program));
   say($('injected'), items.filter(item => item.kind === 'faults_injected').map(item => item.text).join(' '));
-  repeat($('notes'), 't-note', items.filter(item => item.kind !== 'faults_injected'), (node, item) => {
+  const listed = items.filter(item => item.kind !== 'faults_injected');
+  repeat($('notes'), 't-note', listed, (node, item, i) => {
+    const heading = node.querySelector('h3');
+    heading.hidden = !listed.some(hasEnded) || i > 0 && headingOf(listed[i - 1]) === headingOf(item);
+    say(heading, headingOf(item));
     const [bad, text] = sentence(item, now);
     node.classList.toggle('bad', bad);
     const repeatsCommand = item.command && items.find(other => other.command === item.command) !== item;
