@@ -210,11 +210,15 @@ export function describe(run, window, now) {
   if (!run) return 'unknown';
   const [, , state, count, , , assumedLimit, lacksPayload] = run;
   const times = count > 1 ? `, delivery ${count}` : '', after = count > 1 ? ` after ${count} deliveries` : '';
+  if (assumedLimit) {
+    const end = { released: 'released', lapsed: 'not acknowledged', dead_lettered: 'dead letter written' }[state] ?? 'not accepted';
+    return `${end}${after}; waiting for redelivery or archived, depending on the delivery limit`;
+  }
   return {
     acquired: state === 'acquired' && `held by ${holder(run, window)}${heldFor(run, window.lock_ms, now)}${times}`,
     released: `released${after}, will be delivered again`, lapsed: `not acknowledged${after}, will be delivered again`,
     accepted: `accepted${times}`, rejected: `rejected, no dead letter${times}`,
     dead_lettered: `dead letter written${lacksPayload ? ' without its payload' : ''}${times}`, archived: `archived${after}, no dead letter`,
     unknown: 'unknown: the log does not show what happened to it', no_record: 'there is no record at this offset',
-  }[state] + (assumedLimit ? `, if the delivery limit is ${assumedLimit} (assumed)` : '');
+  }[state];
 }
