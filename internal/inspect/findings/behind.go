@@ -21,9 +21,7 @@ const rateMargin = 1.1
 func checkBacklog(v *ledger.View, t *ledger.Topic, row *Topic) (explainedCheck, ruleResult) {
 	group := v.BrokerGroup(t)
 	if group == nil {
-		return checkInconclusive("%s", cmp.Or(v.NotAsked,
-				"Lag is unknown. To query the brokers, add --upstream HOST:PORT.")),
-			ruleResult{}
+		return checkInconclusive("%s", explainMissingLag(v, t)), ruleResult{}
 	}
 
 	work := v.WorkOn(t)

@@ -200,7 +200,11 @@ func replayAdvice(v *ledger.View) string {
 	const advice = "The records can be replayed from their topic until its retention removes them, but some may " +
 		"already have been processed."
 	if !v.KnowsReplays() {
-		return advice + ` Not checked for earlier replays: that needs the brokers, and Read on topic "ackproxy-redrive.history".`
+		const needs = ` Read on topic "ackproxy-redrive.history".`
+		if v.Brokers == nil {
+			return advice + " Not checked for earlier replays: that needs the brokers, and" + needs
+		}
+		return advice + " Not checked for earlier replays: that needs" + needs
 	}
 	return advice
 }

@@ -221,6 +221,8 @@ type Topic struct {
 	SkippedInPause int64 `json:"skipped_in_pause,omitempty"`
 	// MaybeArchived counts the waiting records that are lost if the delivery limit is lower than assumed.
 	MaybeArchived int64 `json:"-"`
+	// DeliveryLimitAdvice says how to get the delivery limit from the brokers. It may be empty.
+	DeliveryLimitAdvice string `json:"-"`
 	// UnlistedSkips has sentences about further records that a pause may have cost.
 	UnlistedSkips []string `json:"-"`
 	Upstream      string   `json:"-"` // the address of one of its brokers, if the log has one

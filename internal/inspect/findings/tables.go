@@ -46,6 +46,7 @@ func buildReportTables(v *ledger.View) (*Report, map[*ledger.Topic]*Topic) {
 			topics[t].Timeline = buildTopicTimeline(v, t)
 			topics[t].Deleted = v.Deleted[t]
 			topics[t].Upstream = v.UpstreamOf(t)
+			topics[t].DeliveryLimitAdvice = adviseDeliveryLimitQuery(v, t)
 			topics[t].addPauseRisk(v, t)
 
 			for _, p := range v.PausesOf(t) {

@@ -89,7 +89,9 @@ func findRecordsPassedWithoutDelivery(v *ledger.View, t *ledger.Topic) ruleResul
 	case g == nil && v.TopicConfigs != nil:
 		f.addEvidence("To check whether the topic still has these records, leave out --until.")
 	case g == nil:
-		f.Evidence = append(f.Evidence, "To check whether the topic still has these records, add --upstream HOST:PORT.")
+		if advice := adviseBrokerQuery(v, t, "To check whether the topic still has these records", ""); advice != "" {
+			f.Evidence = append(f.Evidence, advice)
+		}
 	case f.Causes[ledger.CauseNotLogged] == 0:
 		f.Text = fmt.Sprintf("%s in %s %s deleted, and these logs show no delivery before that.",
 			english.GroupedCount(f.Records, "record"), topicName(t.Title()),

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -84,7 +85,7 @@ func (o *options) describeGaps(report *findings.Report, brokersNote string) (gap
 			if offsets > 0 {
 				subject := fmt.Sprintf("%s in topic %s (group %s)",
 					english.GroupedCount(offsets, "offset"), english.Quote(t.Topic), english.Quote(t.Group))
-				gaps = append(gaps, fmt.Sprintf(format, subject))
+				gaps = append(gaps, strings.TrimSpace(fmt.Sprintf(format, subject)))
 			}
 		}
 
@@ -95,7 +96,7 @@ func (o *options) describeGaps(report *findings.Report, brokersNote string) (gap
 			addGap(t.Balance.Unseen, "The log has no delivery of %s. See --records unseen.")
 			addGap(t.Spooled, "The dead letters of %s may still be in a proxy's spool. See --records spooled.")
 			addGap(t.MaybeArchived,
-				"The delivery limit is not known, so the broker may have archived %s. See --upstream.")
+				"The delivery limit is not known, so the broker may have archived %s. "+t.DeliveryLimitAdvice)
 			gaps = append(gaps, t.UnlistedSkips...)
 		}
 	}
