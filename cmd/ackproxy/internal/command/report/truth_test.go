@@ -1,0 +1,30 @@
+package report
+
+import (
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/clitest"
+)
+
+// This file checks that the sentences about recorded logs are true.
+
+func reportOnRecordedLog(name string) clitest.Result {
+	return clitest.RunWithStdin("", "report", "-o", "json", filepath.Join("testdata", "verdicts", name+".jsonl.zst"))
+}
+
+// The log has one pod, whose consumer has restarted.
+func TestSlowerMemberIsNamed(t *testing.T) {
+	t.Parallel()
+	d, _ := parse(t, reportOnRecordedLog("restart-in-outage"))
+	notes := strings.Join(d.Notes, "\n")
+	if !strings.Contains(notes, `Client "pod0-0" (member "`) || strings.Contains(notes, "pods") {
+		t.Errorf("got the notes\n%s\nwant one that names the member, and none about pods", notes)
+	}
+
+	d, _ = parse(t, reportOnRecordedLog("healthy-file-in-use"))
+	if notes := strings.Join(d.Notes, "\n"); strings.Contains(notes, "Hold time") {
+		t.Errorf("got the notes\n%s\nwant none about hold times in a healthy log", notes)
+	}
+}
