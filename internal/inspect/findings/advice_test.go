@@ -160,7 +160,7 @@ func TestStatedRulesSayWhoHasALimit(t *testing.T) {
 
 		_, r := rulesOf(l, 900)
 		if limit := r.Limits[0]; strings.Join(limit.NotOn, ",") != c.notOn ||
-			c.notOn == "" && !strings.HasSuffix(limit.Text, `Its note: "ask ops".`) {
+			c.notOn == "" && !strings.HasSuffix(limit.Text, `The rule's note: "ask ops".`) {
 			t.Errorf("%s: got %q without the rule, and %q; want %q, and the note",
 				name, limit.NotOn, limit.Text, c.notOn)
 		}

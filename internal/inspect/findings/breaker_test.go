@@ -48,7 +48,7 @@ func TestBreakerIsNoFaultOfTheTopic(t *testing.T) {
 		"the topic fails":     {"change", `"cause":"no_dead_letter"`, CauseDeadLetterTopic, "At least 300 Rejects"},
 		"the breaker is open": {"change", `"cause":"breaker_open"`, CauseBreakerOpen, "At least 300 Rejects"},
 		"an older release":    {"change", olderReason, CauseBreakerOpen, "At least 300 Rejects"},
-		"Rejects pass":        {"pass", `"cause":"breaker_open"`, CauseBreakerOpen, "The open breaker"},
+		"Rejects pass":        {"pass", `"cause":"breaker_open"`, CauseBreakerOpen, "circuit breaker was open"},
 	} {
 		l := thousandAccepted()
 		for i := range int64(30) {
@@ -67,7 +67,7 @@ func TestBreakerIsNoFaultOfTheTopic(t *testing.T) {
 		blamesBoth := strings.Contains(got, string(CauseBreakerOpen)) &&
 			strings.Contains(got, string(CauseDeadLetterTopic))
 		if !strings.Contains(got, string(c.want)) || blamesBoth || !strings.Contains(all, c.text) ||
-			strings.Contains(all, "With the policy dlq") {
+			strings.Contains(all, "use ackproxy's dlq policy") {
 			t.Errorf("%s: got %q, want only the cause %s, with %q and no advice to add dlq, in\n%+v",
 				name, got, c.want, c.text, r.Findings)
 		}

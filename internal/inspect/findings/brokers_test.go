@@ -71,7 +71,7 @@ func TestWhatHappensAfterTheLastDelivery(t *testing.T) {
 		"idle for an hour": {nothing, standing{at: 3700, start: 990, end: 1000}, false, "ok ok ok",
 			"1,000 accepted."},
 		"lines are on their way": {nothing, standing{at: 101, start: 1010, end: 1020, arrive: 10}, false, "ok ok ok",
-			"20 newer than the log"},
+			"20 too recent to be logged"},
 		"an older copy of the log": {nothing, standing{at: 200, start: 1990, end: 2000, arrive: 10}, false,
 			"not_checked ok ok", "1,000 unknown"},
 		"the proxy is bypassed": {leaves, standing{at: 200, start: 1990, end: 2000, arrive: 10}, false,
@@ -88,13 +88,13 @@ func TestWhatHappensAfterTheLastDelivery(t *testing.T) {
 			lag:    450,
 			end:    1450,
 			arrive: 10,
-		}, false, "ok not_checked finding behind", "receive nothing"},
+		}, false, "ok not_checked finding behind", "receiving nothing"},
 		"it has hung for an hour": {hangs, standing{at: 3700, start: 990, lag: 450, end: 1450}, false,
 			"ok not_checked finding behind", "The last deliveries failed"},
 		"it hangs, by one proxy": {hangs, standing{at: 145, start: 990, lag: 450, end: 1450}, true,
-			"ok not_checked finding behind", "receive nothing"},
+			"ok not_checked finding behind", "receiving nothing"},
 		"the lag stands still": {holds, standing{at: 102, start: 990, lag: 200, end: 1200}, false,
-			"ok ok not_checked", "Nothing was finished"},
+			"ok ok not_checked", "No record was settled"},
 		"an open transaction": {nothing, standing{
 			at:          200,
 			start:       990,
@@ -104,7 +104,8 @@ func TestWhatHappensAfterTheLastDelivery(t *testing.T) {
 			uncommitted: 1000,
 			config:      committed,
 		},
-			false, "ok ok finding behind", "open transaction holds back partition 0 of orders at offset 1000"},
+			false, "ok ok finding behind",
+			`open transaction is holding back partition 0 of topic "orders" at offset 1000`},
 		"a young transaction": {nothing, standing{
 			at:          140,
 			start:       990,
@@ -163,7 +164,7 @@ func TestRecordsBeforeThePeriodsFirstDelivery(t *testing.T) {
 	healthy.config = sharelag.Config{sharelag.OffsetReset: "latest"}
 	late := healthy.log(func(second int64) bool { return second < 20 })
 	checkAnswers(t, read(t, New(ledger.Options{}), late.Lines()).Snapshot(healthy.brokers()), "ok ok ok",
-		"leaves out the 200 offsets")
+		"Not included: the 200 offsets")
 }
 
 func TestTopicThatWasCreatedAgain(t *testing.T) {

@@ -96,7 +96,7 @@ func TestSpooledLettersAreNotAccountedFor(t *testing.T) {
 	a.Deliver(2, 10, 99, 1).Ack(3, "accept")
 	a.Line("share.dead_letter", 30, d.Part(0, 5).Letters())
 	checkAnswers(t, read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.ExternalFacts{}),
-		"not_checked not_checked not_checked", "4 dead letters went to a proxy's disk")
+		"not_checked not_checked not_checked", "4 dead letters went to a proxy's spool")
 
 	listed := read(t, New(ledger.Options{KeepRecords: true}), l.Lines()).Ledger.Records(ledger.OutcomeSpooled,
 		ledger.ExternalFacts{})
@@ -175,7 +175,7 @@ func TestFailedPolicyIsNoted(t *testing.T) {
 	l.Member("pod-a").Deliver(0, 0, 9, 1).Ack(1, "accept", Accepted, `"policy":[{"name":"validate","action":"failed"}]`)
 	if r := read(t, New(ledger.Options{}), l.Lines()).
 		Snapshot(ledger.ExternalFacts{}); !strings.Contains(fmt.Sprint(r.Notes),
-		"failed to decide about 10 acknowledgements") {
+		"failed to decide on the acknowledgement for 10 records") {
 		t.Errorf("notes: got %q, want a policy failure for 10 acknowledgements", r.Notes)
 	}
 }
@@ -197,7 +197,7 @@ func TestKeepsUp(t *testing.T) {
 			flow{arrive: 1, finish: 10, backlog: 9000, members: 2},
 			"ok ok ok",
 			"not_checked not_checked ok",
-			"It drains",
+			"The backlog will be gone",
 		},
 		"too much arrives": {
 			flow{arrive: 20, finish: 10, members: 2},
@@ -209,25 +209,25 @@ func TestKeepsUp(t *testing.T) {
 			flow{arrive: 10, finish: 10, backlog: 9000, members: 2},
 			"ok ok finding behind",
 			"not_checked not_checked finding behind",
-			"does not drain",
+			"is not shrinking",
 		},
 		"no members": {
 			flow{backlog: 4280},
 			"not_checked not_checked finding behind",
 			"not_checked not_checked finding behind",
-			"Nobody fetches",
+			"No member is fetching",
 		},
 		"a long job": {
 			flow{backlog: 1, members: 1},
 			"not_checked not_checked not_checked",
 			"not_checked not_checked not_checked",
-			"jobs that are held",
+			"records that members are still processing",
 		},
 		"room in the window": {
 			flow{finish: 500, backlog: 1e6, members: 4, config: window},
 			"ok ok ok",
 			"not_checked not_checked ok",
-			"It drains",
+			"The backlog will be gone",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -243,9 +243,9 @@ func TestStandstillIsNotSlowness(t *testing.T) {
 	f := flow{arrive: 20, finish: 10, members: 2}
 	dead := f.log(func(second int64) bool { return second >= 280 })
 	r := read(t, New(ledger.Options{}), dead.Lines()).Snapshot(f.brokers())
-	if behind := ofKind(r, Behind); len(behind) != 1 || !strings.Contains(behind[0].Text, "Nothing is finished") ||
+	if behind := ofKind(r, Behind); len(behind) != 1 || !strings.Contains(behind[0].Text, "is being settled, while") ||
 		strings.Contains(behind[0].Advice, "Add members") {
-		t.Errorf("findings: got %+v, want one behind with \"Nothing is finished\" and no advice to add members",
+		t.Errorf(`findings: got %+v, want one behind with "is being settled, while" and no advice to add members`,
 			r.Findings)
 	}
 }
@@ -299,12 +299,12 @@ func TestHoles(t *testing.T) {
 		"files": {middle, ledger.Options{}, ledger.ExternalFacts{}, "finding ok not_checked unseen",
 			"passed 100 records"},
 		"one proxy": {middle, ledger.Options{}, ledger.ExternalFacts{OneProxy: true},
-			"not_checked ok not_checked", "100 are not in this proxy's log"},
+			"not_checked ok not_checked", "This proxy's log has no delivery of 100 offsets"},
 		"before the period": {middle, ledger.Options{Since: Time(200)}, ledger.ExternalFacts{},
 			"ok ok not_checked", "1,000 accepted"},
 		"a line on its way": {func(s int64) bool {
 			return s == 298
-		}, ledger.Options{Sink: "kafka:"}, ledger.ExternalFacts{}, "ok ok not_checked", "10 newer than the log"},
+		}, ledger.Options{Sink: "kafka:"}, ledger.ExternalFacts{}, "ok ok not_checked", "10 too recent to be logged"},
 		"no proxy": {middle, ledger.Options{}, healthy.brokers(), "finding ok ok unseen", `"direct\x1b"`},
 		"retention": {middle, ledger.Options{}, with(func(f *flow) {
 			f.logStart = 2000
@@ -331,10 +331,10 @@ func TestPartitionThatNoProxySaw(t *testing.T) {
 	newTraffic(1).work(m, 0, 300, 1, 5, 0)
 	outside := flow{arrive: 10, finish: 10, members: 1}.brokers()
 	checkAnswers(t, read(t, New(ledger.Options{}), l.Lines()).Snapshot(outside), "finding ok not_checked unseen",
-		"passed 1,200 records")
+		"moved past 1,200 records")
 	outside.CompleteSince = Time(295)
 	checkAnswers(t, read(t, New(ledger.Options{}), l.Lines()).Snapshot(outside), "not_checked ok not_checked",
-		"1,200 were passed")
+		"moved past 1,200 offsets")
 }
 
 func TestAnswersFromTheLog(t *testing.T) {
@@ -369,7 +369,7 @@ func TestAnswersFromTheLog(t *testing.T) {
 			badRecords(w, a, 0.2)
 			b.Partition = 1
 			steady(w, b, 0, 100)
-		}, want: "ok not_checked not_checked", text: "either the records or that pod"},
+		}, want: "ok not_checked not_checked", text: "the records or that client"},
 		"a pod does well on its other partition": {write: func(w *traffic, a, b Consumer) {
 			badRecords(w, a, 0.5)
 			a.Partition = 1
@@ -407,7 +407,7 @@ func TestAnswersFromTheLog(t *testing.T) {
 			d.Ack(19, "accept")
 			w.next = 1
 			steady(w, b, 20, 100)
-		}, want: clear, text: "A redrive runs that work again"},
+		}, want: clear, text: "A redrive would repeat that processing"},
 		"the log of a plugin": {write: func(w *traffic, a, b Consumer) {
 			a.Line("share.ack", 20,
 				`"ack":{"asked":[{"first":0,"last":1,"type":"accept"}],"forwarded":"same"},`+Accepted)
@@ -460,9 +460,9 @@ func TestLowerDeliveryLimit(t *testing.T) {
 	}
 
 	checkAnswers(t, a.Snapshot(ledger.ExternalFacts{}), "finding ok not_checked lost [delivery_limit:5]",
-		"limit of 3 is an assumption")
+		"assumes a delivery limit of 3")
 	checkAnswers(t, a.Snapshot(limit("3")), "finding ok not_checked lost [delivery_limit:5]", "")
-	checkAnswers(t, a.Snapshot(limit("5")), "not_checked ok not_checked", "5 were given back")
+	checkAnswers(t, a.Snapshot(limit("5")), "not_checked ok not_checked", "no redelivery of 5 offsets")
 	checkAnswers(t, a.Snapshot(ledger.ExternalFacts{OneProxy: true}), "not_checked ok not_checked", "DescribeConfigs")
 }
 
@@ -490,7 +490,7 @@ func TestRetentionDeletesReleasedRecords(t *testing.T) {
 	outside := standing{at: 132, start: 140, end: 140}.brokers(q.Consumer)
 	outside.Brokers.Groups["billing"].Partitions[0].Log.Start = 107
 	checkAnswers(t, reportOn(q.String(), ledger.Options{}, outside), "not_checked ok ok",
-		"7 were given back, and the topic no longer has them")
+		"no longer has 7 offsets that awaited redelivery")
 }
 
 func TestBacklogGetsFactsAndNoAdvice(t *testing.T) {
@@ -535,7 +535,7 @@ func TestRepeatingABatchIsNotKeepingUp(t *testing.T) {
 	}
 
 	row := read(t, New(ledger.Options{}), l.Lines()).Snapshot(outside).Topics[0]
-	if row.Checks[KeepsUp] != NotChecked || !strings.Contains(row.Reasons[KeepsUp], "come again") {
+	if row.Checks[KeepsUp] != NotChecked || !strings.Contains(row.Reasons[KeepsUp], "redelivered records") {
 		t.Errorf("keeps_up is %s: %s; want it not checked, because the records have come again",
 			row.Checks[KeepsUp], row.Reasons[KeepsUp])
 	}

@@ -107,7 +107,7 @@ func TestEachEpisodeHasItsTime(t *testing.T) {
 				!near(found[1].Since, 1800) || !found[1].Ongoing {
 				t.Errorf("seed %d, %+v: got %+v, want one finding from 300 to 1560 s and one ongoing since 1800 s",
 					seed, c, found)
-			} else if !slices.ContainsFunc([]string{" failed", " were held", " held records", " rejected far"},
+			} else if !slices.ContainsFunc([]string{" failed", " were held", " held records", " rejected records far"},
 				func(past string) bool { return strings.Contains(found[0].Text, past) }) {
 				t.Errorf("text of an ended finding: got %q, want the past tense", found[0].Text)
 			}
@@ -169,7 +169,7 @@ func TestSlownessNeedsHarm(t *testing.T) {
 		var l Log
 		writeGroup(&l, "billing", 1, 600, 2, incidents...)
 		if r := read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.ExternalFacts{}); r.Checks[Succeeds] != OK ||
-			!strings.Contains(fmt.Sprint(r.Notes), "Hold times differ") {
+			!strings.Contains(fmt.Sprint(r.Notes), "which is not a finding. Hold time") {
 			t.Errorf("%s: got %s with the notes %v, want succeeds ok and a note that hold times differ",
 				name, brief(r), r.Notes)
 		}
@@ -375,7 +375,7 @@ func TestPeakOfALastingRiseHasNotEnded(t *testing.T) {
 	}
 
 	checkAnswers(t, reportOn(m.String(), ledger.Options{}, ledger.ExternalFacts{}), "ok finding not_checked failing",
-		"Afterwards it was 10 %")
+		"Failure rate afterwards: 10 %")
 }
 
 func TestSlowBatchesOfSeveralPartitionsBlameNone(t *testing.T) {

@@ -39,16 +39,17 @@ func TestLimitExplainsABacklog(t *testing.T) {
 		"a rule": {
 			write: func(a Consumer) { a.Limited(100, 300, rule, PauseByRule) },
 			want:  "limited:rule",
-			text: "Rule database-down has paused group billing since " + formatTimeOfDay(micros.FromTime(Time(100))) +
+			text: `Rule "database-down" has paused group "billing" since ` +
+				formatTimeOfDay(micros.FromTime(Time(100))) +
 				", until the rule is removed.",
 		},
 		"the lag": {write: func(a Consumer) {
 			a.Limited(100, 300, rule, PauseByRule)
-		}, want: "limited:rule", text: "The lag is 2,000 in orders."},
+		}, want: "limited:rule", text: `The lag is 2,000 records in topic "orders".`},
 		"a policy": {write: func(a Consumer) { a.Limited(100, 300, event.ReasonPolicyDown, PauseForDLQ) },
-			want: "limited:policy_down", text: "Policy dlq is down, so ackproxy has paused group billing"},
+			want: "limited:policy_down", text: `Policy "dlq" is down, so ackproxy has paused group "billing"`},
 		"a dry run": {write: func(a Consumer) { a.Limited(100, 300, rule, PauseByRule+`,"dry_run":true`) },
-			want: "behind:not_fetching", text: "Rule database-down, in a dry run, would pause group billing"},
+			want: "behind:not_fetching", text: `Rule "database-down", in a dry run, would pause group "billing"`},
 		"a drain": {write: func(a Consumer) {
 			a.Limited(100, 300, event.ReasonDrain, PauseForDLQ)
 		}, want: "behind:not_fetching"},
@@ -65,11 +66,11 @@ func TestLimitExplainsABacklog(t *testing.T) {
 		"lifted long ago": {write: func(a Consumer) { a.Limited(100, 150, rule, PauseByRule).End(150) },
 			want: "limited:rule behind:not_fetching"},
 		"no longer reported": {write: func(a Consumer) { a.Limited(100, 160, rule, PauseByRule) },
-			want: "limited:rule behind:not_fetching", text: "not known to be active"},
+			want: "limited:rule behind:not_fetching", text: "may still be doing so"},
 		"only on another proxy": {write: func(a Consumer) {
 			a.Member("pod-b").Limited(100, 300, rule, PauseByRule)
 			a.Requests(230, 290, 100, EmptyFetches)
-		}, want: "limited:rule behind:not_fetching", text: "pod-a serves the group without it."},
+		}, want: "limited:rule behind:not_fetching", text: `Proxy "pod-a" serves the group without this limit.`},
 		"another member is taken out": {write: func(a Consumer) {
 			a.Member("pod-b").Limited(100, 300, rule, PodByRule)
 		},
@@ -77,21 +78,22 @@ func TestLimitExplainsABacklog(t *testing.T) {
 		"the only member is taken out": {write: func(a Consumer) {
 			a.Limited(100, 300, rule, PodByRule)
 		}, noMembers: true,
-			want: "limited:rule", text: "out of the group"},
+			want: "limited:rule", text: "cannot rejoin"},
 		"its heartbeats do not match": {write: func(a Consumer) {
 			a.Limited(100, 300, rule, PodByRule+`,"leave_unseen":true`)
 		}, noMembers: true,
-			want: "limited:rule", text: "has not seen all of them leave"},
+			want: "limited:rule", text: "has not seen all of these members leave"},
 		"its heartbeats pass another replica": {write: func(a Consumer) {
 			a.Limited(100, 300, rule, PodByRule+`,"leave_unseen":true`)
 			b := a.Member("pod-b")
 			b.ID = a.ID
 			b.Limited(100, 300, rule, PodByRule)
-		}, noMembers: true, want: "limited:rule", text: "They are out of the group"},
+		}, noMembers: true, want: "limited:rule", text: "They cannot rejoin"},
 		"one is taken out, and the other has stopped": {write: func(a Consumer) {
 			a.Member("pod-b").Limited(90, 300, rule, PodByRule)
 			a.Close(101, Accepted)
-		}, noMembers: true, want: "limited:rule behind:no_members", text: "No other member is known to read orders."},
+		}, noMembers: true, want: "limited:rule behind:no_members",
+			text: `No other member is known to read topic "orders".`},
 		"the successor of a stopped member is taken out": {write: func(a Consumer) {
 			a.Close(101, Accepted)
 			b := a.Member("pod-b")
@@ -283,8 +285,8 @@ func TestRuleThatOnlyDelaysIsNamed(t *testing.T) {
 	a.Deliver(1, 0, 9, 1).Ack(2, "release", Accepted,
 		`"policy":[{"name":"rules","action":"pass","reason":"`+notes+`"},{"action":"delay","forward_ms":500}]`)
 	got := strings.Join(reportOn(a.String(), ledger.Options{}, ledger.ExternalFacts{}).Notes, "\n")
-	want := "Rule b delayed 10 acknowledgements of orders in group billing.\n" +
-		`Rule "back; off" delayed 10 acknowledgements of orders in group billing.`
+	want := "Rule \"b\" delayed the acknowledgement for 10 records in topic \"orders\" (group \"billing\").\n" +
+		`Rule "back; off" delayed the acknowledgement for 10 records in topic "orders" (group "billing").`
 	if got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}

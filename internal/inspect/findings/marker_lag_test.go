@@ -24,11 +24,11 @@ func TestLoneMarkerIsNoBacklog(t *testing.T) {
 	}{
 		"a marker": {ack: "accept", start: 1000, last: sharelag.LastMarker, want: OK,
 			text: "only a transaction marker"},
-		"a record": {ack: "accept", start: 1000, last: sharelag.LastRecord, want: Found, text: "1 record waits. "},
+		"a record": {ack: "accept", start: 1000, last: sharelag.LastRecord, want: Found, text: "1 record is waiting. "},
 		"no Read": {ack: "accept", start: 1000, last: sharelag.LastDenied, want: Found,
-			text: "It may be a transaction marker"},
+			text: "it may be only a transaction marker"},
 		"a record before a settled marker": {ack: "release", start: 1000, last: sharelag.LastMarker, want: Found,
-			text: "1 record waits. "},
+			text: "1 record is waiting. "},
 		"no log, the start is the marker": {start: 1001, last: sharelag.LastMarker, want: OK},
 		"no log, an earlier start":        {start: 1000, last: sharelag.LastMarker, want: NotChecked, text: "probably"},
 	} {

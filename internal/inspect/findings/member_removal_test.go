@@ -23,7 +23,7 @@ func listed(pod string, topics ...string) sharelag.Member {
 // pod-0 stands out in orders.
 func TestTakeOutLeavesEachTopicAReader(t *testing.T) {
 	t.Parallel()
-	const suggested, noMailReader = "would remove it from the group", "no other member is known to read mail"
+	const suggested, noMailReader = "removes the client from the group", `no other member is known to read topic "mail"`
 	for name, c := range map[string]struct {
 		mailReaders, takenOut []string
 		members               []sharelag.Member // nil if the brokers were not asked
@@ -38,7 +38,7 @@ func TestTakeOutLeavesEachTopicAReader(t *testing.T) {
 		},
 		"all peers are taken out": {
 			takenOut: []string{"pod-1", "pod-2"},
-			want:     "no other member is known to read orders",
+			want:     `no other member is known to read topic "orders"`,
 		},
 		"only the brokers know of mail": {
 			members: []sharelag.Member{listed("pod-0", "orders", "mail"), listed("pod-1", "orders")},
@@ -83,8 +83,8 @@ func TestTakeOutLeavesEachTopicAReader(t *testing.T) {
 func TestTakeOutNamesTopicsWithoutAReader(t *testing.T) {
 	t.Parallel()
 	for mailReader, want := range map[string]string{
-		"pod-0": "They are out of the group. No other member is known to read mail.",
-		"pod-1": "They are out of the group.",
+		"pod-0": `They cannot rejoin while the rule is active. No other member is known to read topic "mail".`,
+		"pod-1": "They cannot rejoin while the rule is active.",
 	} {
 		l := badPod(func(int, *Consumer) {})
 		readsMail(l.Member(mailReader), newTraffic(2))
@@ -128,8 +128,8 @@ func TestRepairedPodIsNoLongerAnOutlier(t *testing.T) {
 func TestOutlierWhosePeersHaveStopped(t *testing.T) {
 	t.Parallel()
 	for releases, want := range map[float64]string{
-		1:   "would pause the group",
-		0.5: "no other member is known to read orders",
+		1:   "pauses the group",
+		0.5: `no other member is known to read topic "orders"`,
 	} {
 		l, w := &Log{Version: "0.8.0"}, newTraffic(1)
 		w.work(l.Member("pod-1"), 0, 100, 2, 10, 0)

@@ -247,7 +247,7 @@ func TestOnePartitionStandsStill(t *testing.T) {
 	flowing.Partition = 1
 	g.Partitions = append(g.Partitions, flowing)
 	checkAnswers(t, reportOn(q.String(), ledger.Options{}, outside), "ok ok finding behind",
-		"Partition 0 of orders has no deliveries")
+		`Nothing is being delivered from partition 0 of topic "orders"`)
 }
 
 func TestBacklogHidesNoRiseOfRejects(t *testing.T) {
@@ -261,7 +261,7 @@ func TestBacklogHidesNoRiseOfRejects(t *testing.T) {
 		d.Ack(q.at+0.1, "reject", Accepted, d.Letters())
 	}
 	checkAnswers(t, reportOn(q.String(), ledger.Options{}, ledger.ExternalFacts{}), "ok ok not_checked",
-		"Rejects rose from 0 % to 10 %")
+		`rejected records in topic "orders" rose from 0 % to 10 %`)
 }
 
 func TestPartitionThatAnotherProxyServedIsNotPaused(t *testing.T) {
@@ -371,7 +371,7 @@ func TestStallThatGoesOnIsNoSuccess(t *testing.T) {
 		"no completed fetch")
 	q.Requests(101, 250, 300, EmptyFetches)
 	checkAnswers(t, reportOn(q.String(), ledger.Options{}, ledger.ExternalFacts{}), "ok ok not_checked",
-		"No pod, partition or period")
+		"No consumer, partition or period")
 }
 
 // The brokers are asked before and after the log is read. If a stall ends in between, they have no lag, and the log

@@ -29,14 +29,15 @@ func TestNameOfABlockedGroupBecomesNoPattern(t *testing.T) {
 func TestRuleForABlockedPartition(t *testing.T) {
 	for start, want := range map[string]string{
 		`"kind":"start"`:               "do not show whether",
-		`"kind":"start","policies":[]`: "so no dead letter would follow",
-		`"kind":"start","policies":[{"name":"letters","builtin":"dlq","dead_letters":true}]`: "so a dead letter would follow",
+		`"kind":"start","policies":[]`: "so the record would get no dead letter",
+		`"kind":"start","policies":[{"name":"letters","builtin":"dlq","dead_letters":true}]`: "so the record would " +
+			"get a dead letter",
 	} {
 		var l Log
 		l.Control("pod-a", 0, start)
 		found := blockedBesideAPeer(&l, `a"}, #\`)
 		if len(found) != 1 || !strings.Contains(found[0].Advice, want) ||
-			!strings.Contains(found[0].Advice, "may still be under way") {
+			!strings.Contains(found[0].Advice, "may still be processing the record") {
 			t.Fatalf("%s: got %+v, want one finding that advises %q and warns of work under way", start, found, want)
 		}
 

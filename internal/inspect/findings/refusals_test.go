@@ -26,10 +26,10 @@ func TestRefusedRequests(t *testing.T) {
 		want, text   string
 	}{
 		"the service loses its topic": {"User:billing", noRead, 3, "ok finding not_checked failing",
-			"60 ShareFetch requests for orders with TOPIC_AUTH"},
+			`60 ShareFetch requests for topic "orders" with TOPIC_AUTH`},
 		"the service loses its group": {"User:billing", noGroup, 1, "ok finding not_checked failing",
 			"GROUP_AUTHORIZATION_FAILED"},
-		"a stranger lacks the topic": {"User:other", noRead, 3, "ok ok not_checked", "as User:other"},
+		"a stranger lacks the topic": {"User:other", noRead, 3, "ok ok not_checked", `with principal "User:other"`},
 		"a stranger lacks the group": {"User:other", noGroup, 3, "ok ok not_checked", "GROUP_AUTHORIZATION_FAILED"},
 		"a session is lost": {"User:billing", refused("ShareFetch", 122, "SHARE_SESSION_NOT_FOUND", true), 1,
 			"ok ok not_checked", ""},

@@ -85,29 +85,29 @@ func remedyCases() map[string]remedyCase {
 	}
 
 	return map[string]remedyCase{
-		"all work fails":     {outage("0.8.0", "billing", 1), Failing, group + pause, "would pause the group"},
+		"all work fails":     {outage("0.8.0", "billing", 1), Failing, group + pause, "pauses the group"},
 		"some work fails":    {outage("0.8.0", "billing", 0.5), Failing, "", ""},
-		"already paused":     {paused, Failing, "", "whether the work would succeed now"},
-		"an old proxy":       {outage("0.7.0", "billing", 1), Failing, "", "Upgrade pod-a and pod-b first"},
-		"an old, idle proxy": {mixed, Failing, "", "Upgrade pod-old first"},
-		"an early build":     {outage("0.8.0-rc1", "billing", 1), Failing, "", "Upgrade"},
-		"an unknown version": {outage("dev", "billing", 1), Failing, "", "Upgrade"},
+		"already paused":     {paused, Failing, "", "whether processing would succeed now"},
+		"an old proxy":       {outage("0.7.0", "billing", 1), Failing, "", `First upgrade proxies "pod-a" and "pod-b"`},
+		"an old, idle proxy": {mixed, Failing, "", `First upgrade proxy "pod-old"`},
+		"an early build":     {outage("0.8.0-rc1", "billing", 1), Failing, "", "First upgrade"},
+		"an unknown version": {outage("dev", "billing", 1), Failing, "", "First upgrade"},
 		"a wildcard":         {outage("0.8.0", "bill*", 1), Failing, "", "No rule is suggested"},
 		"YAML in a name": {outage("0.8.0", `a"}, #\`, 1), Failing,
 			`match: {group: "a\"}, #\\", type: fetch` + pause, ""},
 		"locks expire": {expiredBatches(false), Failing, "", ""},
 		"one late batch": {expiredBatches(true), Failing, group + `}, do: {max_records: 50}}`,
 			"acknowledged after"},
-		"late batches": {lateBatches(), LockTooShort, group + `}, do: {max_records: 50}}`, "without a deploy"},
+		"late batches": {lateBatches(), LockTooShort, group + `}, do: {max_records: 50}}`, "need no redeploy"},
 
 		"a sidecar": {badPod(func(int, *Consumer) {}), Outlier, group + `, proxy: "pod-0"` + pause,
-			"remove it from the group"},
+			"removes the client from the group"},
 		"a sidecar of several clients": {badPod(func(i int, m *Consumer) {
 			m.Proxy = fmt.Sprint("pod-", i/2)
 			m.Client = fmt.Sprint("worker-", i%2)
 		}), Outlier, group + `, proxy: "pod-0", client_id: "worker-0"` + pause, ""},
 		"alone on a gateway's replica": {badPod(func(i int, m *Consumer) { m.Host = fmt.Sprint("10.0.0.", i) }),
-			Outlier, group + `, source: "10.0.0.0"` + pause, "Another pod may get"},
+			Outlier, group + `, source: "10.0.0.0"` + pause, "another pod may get"},
 		"its own client id": {gateway(func(i int, m *Consumer) { m.Client = fmt.Sprint("worker-", i) }),
 			Outlier, group + `, client_id: "worker-0"` + pause, ""},
 		"its own user": {gateway(func(i int, m *Consumer) { m.Principal = fmt.Sprint("User:", i) }),
@@ -115,9 +115,9 @@ func remedyCases() map[string]remedyCase {
 		"on a gateway's own machine": {gateway(func(i int, m *Consumer) {
 			m.Host = []string{"127.0.0.1", "10.0.0.1", "10.0.0.2"}[i]
 		}),
-			Outlier, group + `, member: "member-of-pod-0"` + pause, "when it restarts"},
+			Outlier, group + `, member: "member-of-pod-0"` + pause, "once the consumer restarts"},
 		"only its id": {gateway(func(int, *Consumer) {}), Outlier, group + `, member: "member-of-pod-0"` + pause,
-			"when it restarts"},
+			"once the consumer restarts"},
 	}
 }
 

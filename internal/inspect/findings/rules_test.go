@@ -391,8 +391,8 @@ func TestSlowMemberGetsItsOwnRedeliveries(t *testing.T) {
 
 func TestEnoughLock(t *testing.T) {
 	for size, want := range map[int]string{
-		100: "a lock of 30 s or batches of 34 records would",
-		1:   "a lock of 30 s would",
+		100: "a lock duration of 30 s or batches of at most 34 records would",
+		1:   "a lock duration of 30 s would",
 	} {
 		var l Log
 		w := newTraffic(1)

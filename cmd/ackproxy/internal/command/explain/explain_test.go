@@ -135,8 +135,8 @@ func TestExplainRunningProxy(t *testing.T) {
 func TestNothingToExplain(t *testing.T) {
 	clitest.UTC(t)
 	for args, want := range map[string]string{
-		"orders.v1/4/9":                   "nothing is known about orders.v1/4/9: the log covers 2026-01-15 09:21:00 to 2026-01-15 09:21:40. The log of proxy orders-7d9f was read. Other proxies may know more.",
-		"orders.v1/4/1048 --group others": "in group others; groups that had it: orders, billing",
+		"orders.v1/4/9":                   `nothing is known about orders.v1/4/9: the log covers 2026-01-15 09:21:00 to 2026-01-15 09:21:40. Source: the audit log of proxy "orders-7d9f". Events from other proxies, if any, are not included.`,
+		"orders.v1/4/1048 --group others": `in group "others"; groups that received the record: "orders", "billing"`,
 	} {
 		if r := clitest.RunWithStdin(clitest.TroubleLog(t), append([]string{"explain"},
 			strings.Fields(args)...)...); r.Status != 1 || r.Out != "" || !strings.Contains(r.Err, want) {

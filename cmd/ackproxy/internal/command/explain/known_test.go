@@ -30,12 +30,12 @@ var known = map[string]struct {
 		a.Limit, a.LimitSource = 2, "broker"
 		releases(a, 1)
 		a.Deliver(2, 0, 0, 2).Ack(3, "release", logtest.Accepted, logtest.Letters(0, 0, ""))
-	}, "kept as a dead letter", "to dlq.orders", "delivery 3"},
+	}, "dead-lettered", `to topic "dlq.orders"`, "delivery 3"},
 	"limit 2, in a log without fields": {func(a, _ *logtest.Consumer) {
 		releases(a, 1)
 		a.Deliver(2, 0, 0, 2).Ack(3, "release", logtest.Accepted,
 			`"policy":[{"name":"dlq","action":"pass","reason":"dead letters: 1 produced, 1 for a release at the delivery limit"}]`)
-	}, "kept as a dead letter", "", "delivery 3"},
+	}, "dead-lettered", "", "delivery 3"},
 	"a letter does not make a refuted limit true": {func(a, _ *logtest.Consumer) {
 		a.Deliver(1, 0, 0, 5).Ack(2, "release", logtest.Accepted, logtest.Letters(0, 0, ""))
 		a.Deliver(3, 9, 9, 6)
@@ -47,13 +47,15 @@ var known = map[string]struct {
 	"at a known limit": {func(a, _ *logtest.Consumer) {
 		a.Limit, a.LimitSource = 3, "broker"
 		releases(a, 3)
-	}, "archived by the broker", "Lost", "assumed"},
+	}, "archived by the broker at the delivery limit", "Lost", "assumed"},
 	"at an assumed limit": {func(a, _ *logtest.Consumer) {
 		releases(a, 5)
-	}, "archived by the broker, if the delivery limit is 5 (assumed)", "", "Lost"},
+	}, "waiting for redelivery or archived, depending on the delivery limit (archived if the limit is 5, as assumed)",
+		"", "Lost"},
 	"below an assumed limit": {func(a, _ *logtest.Consumer) {
 		releases(a, 2)
-	}, "released, will be delivered again, if the delivery limit is 5 (assumed)", "may have archived it", ""},
+	}, "released; waiting for redelivery or archived, depending on the delivery limit",
+		"the broker has archived the record", ""},
 	"another record refutes the limit": {func(a, b *logtest.Consumer) {
 		releases(a, 5)
 		b.Deliver(7, 9, 9, 6)
@@ -62,12 +64,14 @@ var known = map[string]struct {
 		releases(a, 5)
 		b.Group = "h"
 		b.Deliver(7, 9, 9, 6)
-	}, "archived by the broker, if the delivery limit is 5 (assumed)", "", ""},
+	}, "waiting for redelivery or archived, depending on the delivery limit (archived if the limit is 5, as assumed)",
+		"", ""},
 	"the log begins after the last Release": {func(a, _ *logtest.Consumer) {
 		a.Limit, a.LimitSource = 2, "broker"
 		a.Line("share.presumed_archived", 3,
 			`"lease":{"ranges":[{"first":0,"last":0,"count":2}],"reason":"released","assumed_limit":2,"delivery_limit":2,"limit_source":"broker"}`)
-	}, "archived by the broker", "do not show whether it has a dead letter", "had not acknowledged"},
+	}, "archived by the broker at the delivery limit", "do not show whether the record has a dead letter",
+		"had not acknowledged"},
 	"a new leader repeats the count": {func(a, _ *logtest.Consumer) {
 		releases(a, 4)
 		old, repeated := a.Deliver(5, 0, 0, 5), a.Deliver(12, 0, 0, 5)
@@ -83,7 +87,7 @@ var known = map[string]struct {
 		d := a.Deliver(5, 0, 0, 5)
 		d.Ack(6, "accept", logtest.NotLeader)
 		d.Lapse(19, "lock_timeout")
-	}, "unknown", "The new leader delivers it once more", "delivery 6"},
+	}, "unknown", "The new leader delivers the record once more", "delivery 6"},
 	"the first delivery arrives after the second": {func(a, _ *logtest.Consumer) {
 		a.Deliver(1, 0, 0, 2).Ack(1.02, "accept", logtest.Accepted)
 		a.Deliver(1.05, 0, 0, 1).Ack(1.1, "release", logtest.Accepted)
@@ -92,7 +96,7 @@ var known = map[string]struct {
 		releases(a, 1)
 		a.Deliver(2, 0, 0, 2).Ack(3, "accept", logtest.Accepted)
 		a.Deliver(6, 0, 0, 1)
-	}, "a member holds it", "", ""},
+	}, "held by a member", "", ""},
 	"a reset is closer than clocks agree": {func(a, b *logtest.Consumer) {
 		a.Skew, b.Skew = 2, -2
 		a.Deliver(3, 0, 0, 1).Ack(3.1, "reject", logtest.Accepted)
@@ -102,7 +106,7 @@ var known = map[string]struct {
 		a.Skew, b.Skew = 2, -2
 		a.Deliver(3, 0, 0, 1).Ack(3.1, "accept", logtest.Accepted)
 		b.Deliver(5, 0, 0, 1).Ack(5.1, "release", logtest.Accepted)
-	}, "unknown", "The group was reset", "Done"},
+	}, "unknown", "The group was reset", "Settled"},
 	"and the order does not matter": {func(a, b *logtest.Consumer) {
 		a.Deliver(3, 0, 0, 1).Ack(3.1, "accept", logtest.Accepted)
 		b.Deliver(5, 0, 0, 1).Ack(5.1, "accept", logtest.Accepted)
@@ -121,7 +125,7 @@ var known = map[string]struct {
 	}, "there is no record at this offset", "", "last delivery"},
 	"a gap over a record": {func(a, _ *logtest.Consumer) {
 		a.Deliver(1, 0, 0, 1).Ack(2, "gap", logtest.Accepted, `"anomalies":["gap_over_delivered"]`)
-	}, "archived by the broker", "Lost", ""},
+	}, "archived by the broker at the delivery limit", "Lost", ""},
 	"a clock is 2 s ahead": {func(a, b *logtest.Consumer) {
 		a.Skew = 2
 		releases(a, 1)
@@ -139,10 +143,11 @@ var known = map[string]struct {
 	}, "accepted", "", ""},
 	"one sidecar": {func(a, _ *logtest.Consumer) {
 		releases(a, 1)
-	}, "released, will be delivered again", "The log of proxy a was read. Other proxies may know more.", ""},
+	}, "released, will be delivered again",
+		`Source: the audit log of proxy "a". Events from other proxies, if any, are not included.`, ""},
 	"no error for a late Accept": {func(a, _ *logtest.Consumer) {
 		a.Deliver(1, 0, 0, 1).Ack(14, "accept", logtest.Accepted)
-	}, "unknown", "no longer held it", ""},
+	}, "unknown", "no longer held the record", ""},
 	"no response to the last Accept": {func(a, _ *logtest.Consumer) {
 		d := a.Deliver(1, 0, 0, 5)
 		d.Ack(2, "accept", logtest.NoAnswer)
@@ -150,7 +155,7 @@ var known = map[string]struct {
 	}, "unknown", "", "Lost"},
 	"its letter was produced": {func(a, _ *logtest.Consumer) {
 		a.Deliver(1, 0, 1, 1).Ack(2, "reject", logtest.Accepted, logtest.Letters(0, 0, ""))
-	}, "kept as a dead letter", "", "no dead letter"},
+	}, "dead-lettered", "", "no dead letter"},
 	"its neighbour's letter was": {func(a, _ *logtest.Consumer) {
 		a.Deliver(1, 0, 1, 1).Ack(2, "reject", logtest.Accepted, logtest.Letters(1, 1, ""))
 	}, "rejected", "no dead letter", ""},
@@ -162,12 +167,12 @@ var known = map[string]struct {
 		a.Limit, a.LimitSource = 2, "broker"
 		a.Deliver(1, 0, 0, 2).Lapse(15, "lock_timeout")
 		a.Line("share.dead_letter", 16, logtest.Letters(0, 0, ""))
-	}, "kept as a dead letter", "", ""},
+	}, "dead-lettered", "", ""},
 	"a later process drops the payload": {func(a, b *logtest.Consumer) {
 		spooled := strings.Replace(logtest.Letters(0, 0, ""), "produced", "spooled", 1)
 		a.Deliver(1, 0, 0, 1).Ack(2, "reject", logtest.Accepted, spooled)
 		b.Line("share.dead_letter", 60, logtest.Letters(0, 0, "too large"))
-	}, "kept as a dead letter without its payload", "too large", "twice"},
+	}, "dead-lettered without its payload", "too large", "twice"},
 	"missed requests": {func(a, _ *logtest.Consumer) {
 		a.Deliver(1, 0, 0, 1)
 		a.Control(2, `"kind":"missed","outcomes":3`)
@@ -182,39 +187,40 @@ var known = map[string]struct {
 		releases(a, 1)
 		b.Deliver(1, 9, 9, 1)
 		b.Crash(3)
-	}, "unknown", "killed (proxy b)", ""},
+	}, "unknown", `killed (proxy "b")`, ""},
 	"it crashes while the record is held": {func(a, b *logtest.Consumer) {
 		a.Deliver(1, 0, 0, 1)
 		b.Deliver(1, 9, 9, 1)
 		b.Crash(3)
-	}, "a member holds it", "", "killed"},
+	}, "held by a member", "", "killed"},
 	"an intent that has its line": {func(a, _ *logtest.Consumer) {
 		d := a.Deliver(1, 0, 0, 1)
 		d.Ack(2, "accept", logtest.Refused)
 		d.Ack(2, "accept", logtest.NoAnswer, `"recovered_from":"a/1"`)
-	}, "a member holds it", "", "No response"},
+	}, "held by a member", "", "No response"},
 	"an Accept in a transaction": {func(a, _ *logtest.Consumer) {
 		a.Deliver(1, 0, 0, 1).Ack(2, "accept", logtest.Accepted, inTransaction)
-	}, "unknown, not final: it depends on a transaction", "", "Done"},
+	}, "unknown, not final: it depends on a transaction", "", "Settled"},
 	"and another delivery": {func(a, b *logtest.Consumer) {
 		a.Deliver(1, 0, 0, 1).Ack(2, "accept", logtest.Accepted, inTransaction)
 		b.Deliver(3, 0, 0, 2)
-	}, "a member holds it", "", ""},
+	}, "held by a member", "", ""},
 	"two Accepts for a delivery": {func(a, _ *logtest.Consumer) {
 		d := a.Deliver(1, 0, 0, 1)
 		d.Ack(2, "accept", logtest.Accepted)
 		d.Ack(3, "accept", logtest.Accepted)
-	}, "accepted", "accepted it in a second acknowledgement, after 2 s", "too late"},
+	}, "accepted", "sent a second acknowledgement (Accept) for delivery 1 after 2 s", "sent a late"},
 	"a late Accept follows the next delivery": {func(a, b *logtest.Consumer) {
 		a.Deliver(1, 0, 0, 1).Ack(16, "accept", logtest.Refused)
 		b.Deliver(13, 0, 0, 2).Ack(14, "accept", logtest.Accepted)
-	}, "accepted", "no error.\n09:00:16.000  a accepted it too late", ""},
+	}, "accepted", "no error.\n09:00:16.000  Client \"a\" sent a late Accept for delivery 1", ""},
 	"a log without deliveries": {func(a, _ *logtest.Consumer) {
 		for at := range 5 {
 			a.Line("share.ack", float64(at),
 				`"ack":{"asked":[{"first":0,"last":0,"type":"release"}],"forwarded":"same"},`+logtest.Accepted)
 		}
-	}, "archived by the broker, if the delivery limit is 5 (assumed)", "Delivered 5 times", "too late"},
+	}, "waiting for redelivery or archived, depending on the delivery limit (archived if the limit is 5, as assumed)",
+		"Delivered 5 times", "sent a late"},
 }
 
 // explain says what is known, and no more.
@@ -225,7 +231,7 @@ func TestSaysWhatIsKnown(t *testing.T) {
 			c.write(a, b)
 			r := clitest.RunWithStdin(strings.Join(slices.Concat(b.Written(), a.Written(), b.Written()), ""), "explain",
 				"orders-0@0", "--group", "g")
-			if !strings.HasPrefix(r.Out, "orders/0/0 in group g: "+c.headline+"\n") ||
+			if !strings.HasPrefix(r.Out, `orders/0/0 in group "g": `+c.headline+"\n") ||
 				!strings.Contains(r.Out, c.with) || c.without != "" && strings.Contains(r.Out, c.without) {
 				t.Errorf("want %q, with %q, without %q:\n%s%s", c.headline, c.with, c.without, r.Out, r.Err)
 			}
@@ -270,7 +276,7 @@ func TestNothingKnownNamesGaps(t *testing.T) {
 	a.Control(2, `"kind":"missed","outcomes":3`)
 	a.Crash(3)
 	r := clitest.RunWithStdin(strings.Join(a.Written(), ""), "explain", "orders/1/7")
-	if !strings.Contains(r.Err, "but lacks the last events before ackproxy was killed") ||
+	if !strings.Contains(r.Err, "but is missing the last events before ackproxy was killed") ||
 		!strings.Contains(r.Err, "of 2 gaps") {
 		t.Errorf("got %q, want the kill named as one of 2 gaps", r.Err)
 	}

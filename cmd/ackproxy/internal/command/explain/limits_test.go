@@ -14,7 +14,7 @@ import (
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
-const pauseInForce = "Rule database-down has paused group g since "
+const pauseInForce = `Rule "database-down" has paused group g since `
 
 // pausedAt10 has a group that has released offset 0, accepted 1 to 200, and is then limited until the time 200.
 func pausedAt10(m *logtest.Consumer, terms string) logtest.ReportedLimit {
@@ -34,16 +34,16 @@ func TestExplainBeginsWithAPause(t *testing.T) {
 		"waits for redelivery": {"orders/0/0", logtest.PauseByRule, nil, pauseInForce, "released"},
 		"settled before":       {"orders/0/1", logtest.PauseByRule, nil, "orders/0/1 in group g", "accepted"},
 		"a rate": {"orders/0/300", logtest.RateByRule, nil, "Rule go-slowly has limited group g",
-			"has not come this far"},
+			"has not reached this offset"},
 		"a dry run": {"orders/0/300", logtest.PauseByRule + `,"dry_run":true`, nil,
-			"Rule database-down, in a dry run,", "blocked offset"},
+			`Rule "database-down", in a dry run,`, "blocked offset"},
 		"its proxy has crashed": {"orders/0/0", logtest.PauseByRule, func(l logtest.ReportedLimit) {
 			l.Crash(201)
-		}, "Rule database-down paused", "not known to be active"},
+		}, `Rule "database-down" paused`, "may still be doing so"},
 		"redelivered after it": {"orders/0/0", logtest.PauseByRule, func(l logtest.ReportedLimit) {
 			l.End(200)
 			l.Deliver(201, 0, 0, 2).Ack(202, "accept")
-		}, "Rule database-down paused group g from ", "accepted"},
+		}, `Rule "database-down" paused group g from `, "accepted"},
 	} {
 		m := logtest.Sidecar("a")
 		limit := pausedAt10(m, c.terms)

@@ -14,15 +14,16 @@ import (
 func TestLongStories(t *testing.T) {
 	const n = 1000
 	want := map[string][]string{
-		"renewals": {"a member holds it", "a asked for more time another 998 times, within 16 min 37 s.",
-			"a asked for more time after 16 min 40 s."},
-		"one refusal": {"The broker refused it: INVALID_RECORD_STATE", "another 498 times", "another 499 times"},
+		"renewals": {"held by a member", `Client "a" renewed the lock another 998 times, over 16 min 37 s.`,
+			`Client "a" renewed the lock after 16 min 40 s.`},
+		"one refusal": {"The broker refused the acknowledgement: INVALID_RECORD_STATE", "another 498 times",
+			"another 499 times"},
 		"alternation": {"996 more events, within 16 min 35 s: 498 renew (refused), 498 renew."},
 		"deliveries": {"Delivered 1000 times, to a,", "more deliveries to a, within",
 			"released, will be delivered again"},
 		"one count":      {"990 more deliveries to a, within 16 min 29 s: 990 not acknowledged."},
 		"many proxies":   {"Delivered 1000 times, to p0, p1, p2 and 997 more"},
-		"no ends":        {"990 with an unknown end", "more gaps hide"},
+		"no ends":        {"990 with an unknown outcome", "more gaps hide"},
 		"late responses": {"the log has 1000 of them"},
 	}
 

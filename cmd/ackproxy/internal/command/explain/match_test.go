@@ -54,7 +54,7 @@ func TestSearchOrdinaryRecords(t *testing.T) {
 		{"--key order-4711", "", "4 of their keys are binary"},
 		{"--key order-4711", "", "With --contains instead, 3 would match"},
 		{"--key-hex 126", "", "two hex digits"},
-		{"--contains Müller", "12", "the original was offset 3 of partition 0"},
+		{"--contains Müller", "12", "The original was offset 3 of partition 0"},
 		{"--key a --key b", "", "only one"},
 		{"--contains=", "", "empty"},
 		{"--trace " + high + low, "5 6 7 8", "with no key"},

@@ -72,7 +72,7 @@ func TestOnlyPodsThatCanConcernTheRecord(t *testing.T) {
 		all := r.Out + r.Err
 		named := false
 		for line := range strings.Lines(all) {
-			named = named || strings.Contains(line, "fallen silent") && strings.Contains(line, "billing-1") &&
+			named = named || strings.Contains(line, "stopped logging") && strings.Contains(line, "billing-1") &&
 				strings.Contains(line, death.Format(time.DateTime))
 		}
 		if !named || strings.Contains(all, "mail-") {

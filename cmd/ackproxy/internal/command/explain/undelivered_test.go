@@ -85,7 +85,7 @@ func TestCommandForTheBlockingRecord(t *testing.T) {
 		t.Fatalf("got %+v, want status 1, a blocked offset and one command", r)
 	}
 	if r := clitest.RunWithStdin("", commands[0]...); !strings.HasPrefix(r.Out,
-		"orders/0/7 in group it's: a member holds it") {
+		`orders/0/7 in group "it's": held by a member`) {
 		t.Errorf("suggested command: got %+v, want offset 7 held by a member", r)
 	}
 }

@@ -38,7 +38,7 @@ func TestMissingRulesFileIsNamedBeforeTheCommand(t *testing.T) {
 }
 
 func TestNewDeadLettersAreNamedBesideAFinding(t *testing.T) {
-	const want = "ackproxy dlq inspect shows the 500 new dead letters of billing."
+	const want = `To see the 500 new dead letters of group "billing", run ackproxy dlq inspect`
 	if out := clitest.RunWithStdin(outageWithDeadLetters().String(), "report", "-").Out; !strings.Contains(out, want) {
 		t.Errorf("want %q in:\n%s", want, out)
 	}

@@ -29,7 +29,7 @@ func TestReportBeginsWithAPause(t *testing.T) {
 		if !strings.HasPrefix(r.Out, first) {
 			t.Errorf("%q: want it to begin with %q:\n%s", flags, first, r.Out)
 		}
-		for _, want := range []string{"limited: rule database-down", "keeps up   finding      See limited.",
+		for _, want := range []string{"limited (rule database-down)", "Backlog     Paused or limited  See LIMITED.",
 			"paused, s: rule database-down",
 			"To lift the limit: ackproxy rules remove database-down"} {
 			if !strings.Contains(r.Out, want) {

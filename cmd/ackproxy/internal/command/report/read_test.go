@@ -44,7 +44,7 @@ func TestBesideAProxy(t *testing.T) {
 		},
 		"a file that is behind": {
 			source.Sinks{Files: []string{write(t, "a", strings.Join(lines[:2], ""))}},
-			"proxy's files",
+			"proxy's audit files",
 			"log_incomplete",
 		},
 		"another proxy's file": {
@@ -59,7 +59,7 @@ func TestBesideAProxy(t *testing.T) {
 		},
 		"a topic": {
 			source.Sinks{Topics: []string{"kafka://k:1/a"}},
-			"9.5s of its log. For more history, run: ackproxy report --from kafka://k:1/a",
+			"9.5 s of events). For more history, run: ackproxy report --from kafka://k:1/a",
 			"",
 		},
 	} {

@@ -155,8 +155,8 @@ func TestAgesCountFromTheEndOfTheLog(t *testing.T) {
 func TestNothingToReportOnIsNotCalm(t *testing.T) {
 	clitest.UTC(t)
 	for flags, want := range map[string]string{
-		"--group biling":     `no deliveries to the group "biling". It has billing.`,
-		"--topic order":      `no deliveries from the topic "order". It has orders.`,
+		"--group biling":     `no deliveries to group "biling". It has deliveries to group "billing".`,
+		"--topic order":      `no deliveries from topic "order". It has deliveries from topic "orders".`,
 		"--since 2026-02-01": "It covers 2026-01-15 09:00:00 to 09:09:54 UTC.",
 	} {
 		r := clitest.RunWithStdin(healthy().String(), strings.Fields("report "+flags)...)

@@ -32,7 +32,7 @@ func TestReportFitsOneScreen(t *testing.T) {
 		change func(*document)
 		once   []string
 	}{
-		"seven groups": {"", gaps(0), []string{"Not shown: ", "Not checked (keeps up)", "pause payouts"}},
+		"seven groups": {"", gaps(0), []string{"Not shown: ", "Backlog not checked", "pause payouts"}},
 		"a few gaps":   {"", gaps(3), []string{"silent-0 is silent", "silent-2 is silent"}},
 		"many gaps":    {"", gaps(100), []string{"silent-0 is silent", "92 more gaps: silent-8"}},
 		"the same fix": {"thumbnails", func(d *document) {

@@ -54,7 +54,7 @@ func TestTimelineShowsADeployThatSkipsTheWork(t *testing.T) {
 		"new members 1 . . . 1 . . .",
 		"median hold, ms pod-a 1400 1400 1400 1400 . . . .",
 		"pod-d . . . . 4 4 4 4",
-		`Other groups that read its topics: staging ("test\x1b").`)
+		`Other groups that read the same topics, with their client ids: "staging" ("test\x1b").`)
 
 	wantLines(t, timelineIn(t, l.String(), "--group", "billing", "--since", "2026-01-15T09:03:20Z", "--until",
 		"2026-01-15T09:04:39Z"),
@@ -134,7 +134,7 @@ func TestInjectedFaultsComeFirst(t *testing.T) {
 			`"policy":[{"action":"delay","forward_ms":100},{"name":"chaos","action":"pass","reason":"rule slow"}]`)
 	}
 
-	const want = "Faults were injected from 09:10:01 to 09:10:06: the chaos rule slow acted on pod-a, in group billing (2 audit events)."
+	const want = `Faults were injected on purpose from 09:10:01 to 09:10:06: chaos rule "slow" was applied on proxy "pod-a", in group "billing" (2 audit events).`
 	if r := clitest.RunWithStdin(l.String(), "report"); !strings.HasPrefix(strings.ReplaceAll(r.Out, "\n", " "), want) {
 		t.Errorf("report: got %q, want the prefix %q", r.Out, want)
 	}

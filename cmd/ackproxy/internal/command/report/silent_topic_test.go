@@ -122,7 +122,7 @@ func TestOnlyProxyOfAGroupIsSilentThroughoutAPastPeriod(t *testing.T) {
 	r := clitest.RunWithStdin("", "report", "--group", "mail", "--from",
 		topicWithLastHeartbeat(t, audittopic.Entry{Groups: []string{"mail"}}, 0),
 		"--since", logtest.Time(1200).Format(time.RFC3339), "--until", logtest.Time(1400).Format(time.RFC3339))
-	if !strings.Contains(r.Out, "pod-a, which has fallen silent") {
+	if !strings.Contains(r.Out, `proxy "pod-a", which has stopped`) {
 		t.Errorf("want the name of the silent proxy in:\n%s%s", r.Out, r.Err)
 	}
 }

@@ -119,7 +119,7 @@ func TestGroupWithALongWaitHasARow(t *testing.T) {
 	(&printer{w: &out, width: textWidth}).printTriageTable(d)
 
 	if text := out.String(); !strings.Contains(text, "a record has waited 2 min 53 s, lag 774, falling") ||
-		!strings.Contains(text, "All ok: mail.") || d.Groups[0].State != triage.OK {
+		!strings.Contains(text, "All checks OK: mail.") || d.Groups[0].State != triage.OK {
 		t.Errorf("want a row for labels, whose state stays ok, and only mail as all ok:\n%s", text)
 	}
 }

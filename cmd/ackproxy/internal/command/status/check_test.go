@@ -18,7 +18,7 @@ func TestProxyWithoutABroker(t *testing.T) {
 	t.Parallel()
 	log := filepath.Join(t.TempDir(), "audit.jsonl")
 	p := clitest.Start(t, "--upstream", clitest.DisconnectingBroker(t), "--audit", "file:"+log)
-	await(t, []string{"--admin", p.Admin}, `running, no broker !`, `reaches no broker`)
+	await(t, []string{"--admin", p.Admin}, `running, no broker reachable !`, `cannot reach any broker`)
 	await(t, []string{log, "-o", "json"}, `"concerns":\["no_broker"\]`)
 }
 

@@ -8,7 +8,6 @@ import (
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/view/render"
 	"github.com/ackproxy/ackproxy/internal/inspect/roster"
-	"github.com/ackproxy/ackproxy/internal/util/english"
 )
 
 // printRoster prints the table, and below it what does not fit in a cell. The caller of the command notices a failed
@@ -31,7 +30,7 @@ func printRoster(w io.Writer, found *roster.Roster) {
 		}
 
 		fmt.Fprintln(table, strings.Join(cells, "\t"))
-		subject := english.Named("Proxy", row.Name)
+		subject := row.Subject
 		if len(rows) == 1 {
 			subject = "The proxy"
 		}

@@ -83,22 +83,23 @@ func TestFleet(t *testing.T) {
 	topic := []string{"--from", "kafka://" + broker + "/audit"}
 	page := []string{"--admin", servePage(t, broker)}
 	files := []string{dir + "/a.jsonl", dir + "/b.jsonl", dir + "/c.jsonl"}
-	await(t, topic, `(^[abc] +\S+ +running .* [0-9a-f]{8}: vip +none +none +none\n){3}`)
+	await(t, topic, `(^[abc] +\S+ +running .* vip \(checksum [0-9a-f]{8}\) +none +none +none\n){3}`)
 
 	write(t, dir+"/a.yaml", rules+"  - {name: new, match: {type: reject}, do: {change: release}, dry_run: true}")
 	write(t, dir+"/b.yaml", rules+"  - {name: new, match: {type: reject}, do: {change: release}, dry_run: true}")
 	write(t, dir+"/c.yaml", rules+"  - secret-key")
 
 	for _, source := range [][]string{topic, page, files} {
-		out := await(t, source, `\A.*\nc ! .* STALE: vip ! `, `(^[ab]  .*: vip, new \(dry run\)  .*\n){2}`,
-			`^c differs in its rules: .* 2 of 2 peers`)
+		out := await(t, source, `\A.*\nc ! .* vip \(checksum \w+, STALE\) ! `,
+			`(^[ab]  .* vip, new \(dry run\) \(checksum \w+\)  .*\n){2}`,
+			`^Proxy "c" differs from its peers in its rules: .* 2 of 2 peers`)
 		asJSON := await(t, append(source, "-o", "json"), `"concerns":\["rules_stale"\],"differs":\[{"in":"rules"`)
 		if strings.Contains(out+asJSON, "secret") {
 			t.Errorf("status %q shows a key or a header:\n%s%s", source, out, asJSON)
 		}
 	}
 
-	await(t, []string{"--admin", proxies["c"].Admin}, `^c ! .* running .* STALE: vip ! `)
+	await(t, []string{"--admin", proxies["c"].Admin}, `^c ! .* running .* vip \(checksum \w+, STALE\) ! `)
 
 	proxies["a"].Signal(os.Interrupt)
 	proxies["b"].Signal(os.Kill)
@@ -106,8 +107,8 @@ func TestFleet(t *testing.T) {
 	start("b")
 
 	for _, source := range [][]string{topic, page, files} {
-		await(t, source, `^a  .* stopped .* - +- +- +none$`, `^b ! .*, 1 restart ! .*: vip, new`,
-			`^b has had 1 run that ended without a graceful shutdown`)
+		await(t, source, `^a  .* stopped .* - +- +- +none$`, `^b ! .*, 1 restart ! .* vip, new`,
+			`^Proxy "b" has had 1 run that ended without a graceful shutdown`)
 	}
 }
 
@@ -161,17 +162,17 @@ func TestLettersAndPauses(t *testing.T) {
 				t.Fatal(err)
 			}
 
-			await(t, log, ` 1 waiting \(\d+ \w+\) !$`)
+			await(t, log, ` 1 waiting \(oldest: \d+ \w+\) !$`)
 			write(t, dir+"/rules.yaml",
 				"rules: [{name: hold, match: {type: fetch, group: billing}, do: {pause: true}}]")
 			await(t, log, ` billing \(rule hold\) ! `)
 			proxy.Signal(os.Interrupt)
-			await(t, log, ` stopped .* 1 waiting `, `has stopped while dead letters waited`)
+			await(t, log, ` stopped .* 1 waiting `, `stopped while dead letters were waiting`)
 			proxy.Wait()
 
 			proxy = clitest.Start(t, "--upstream", cluster.ListenAddrs()[0], "--state", dir, "--audit", "file:"+log[0])
 			if out := await(t, log, ` 1 spool without a policy !$`); strings.Contains(out,
-				"the next run has found none") {
+				"found none after its restart") {
 				t.Errorf("want no word of another disk:\n%s", out)
 			}
 
@@ -303,6 +304,7 @@ func TestProxySaysThatItsLinesWait(t *testing.T) {
 	proxy := clitest.Start(t, "-c", config, "--upstream", clitest.Cluster(t), "--state", t.TempDir())
 	testkit.Eventually(t, "a remark on the lines that wait", func() bool {
 		out, _ := ask("", "--admin", proxy.Admin)
-		return strings.Contains(out, "running !") && strings.Contains(out, "audit events that a sink does not take")
+		return strings.Contains(out, "running !") && strings.Contains(out,
+			"audit events on its disk that a sink is not accepting")
 	})
 }

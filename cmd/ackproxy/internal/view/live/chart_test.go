@@ -11,10 +11,10 @@ import (
 func TestLabelsOfLimits(t *testing.T) {
 	report := &findings.Report{}
 	for want, terms := range map[string]limitlog.Terms{
-		"Group paused by a rule":             {Pause: true, AllMembers: true},
-		"Members on pod-a removed by a rule": {Pause: true, Leave: true, AllMembers: true},
-		"Members on pod-a slowed by a rule":  {RatePerMember: 3, AllMembers: true},
-		"worker-1 capped by a rule":          {MaxRecords: 5},
+		"Group paused by a rule":                            {Pause: true, AllMembers: true},
+		`Members on proxy "pod-a" removed by a rule`:        {Pause: true, Leave: true, AllMembers: true},
+		`Members on proxy "pod-a" rate-limited by a rule`:   {RatePerMember: 3, AllMembers: true},
+		`Client "worker-1" limited in batch size by a rule`: {MaxRecords: 5},
 	} {
 		terms.Group, terms.Reason = "billing", event.ReasonRule
 		l := findings.FetchLimit{

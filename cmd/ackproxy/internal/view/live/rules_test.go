@@ -21,7 +21,7 @@ func TestRulesInForceSayOnlyWhatIsKnown(t *testing.T) {
 	running := func(name string, status *proxystatus.Status) roster.Proxy {
 		return roster.Proxy{Name: name, State: roster.Running, Groups: []string{"billing"}, Status: status}
 	}
-	const noProxy = `{"unknown":["Not known: no running proxy is known to serve this group."]}`
+	const noProxy = `{"unknown":["The rules are not known: no running proxy is known to serve this group."]}`
 	for name, c := range map[string]struct {
 		proxies []roster.Proxy
 		inLog   string // a proxy that has served the group
@@ -38,36 +38,37 @@ func TestRulesInForceSayOnlyWhatIsKnown(t *testing.T) {
 			},
 			want: noProxy,
 		},
-		"only in the log": {inLog: "a", want: `{"unknown":["Not known for a: no current status."]}`},
+		"only in the log": {inLog: "a",
+			want: `{"unknown":["The rules of proxy \"a\" are not known: there is no current status."]}`},
 		"stated to be none": {
 			proxies: []roster.Proxy{running("a", &proxystatus.Status{})},
-			want:    `{"lists":[{"proxies":"a"}]}`,
+			want:    `{"lists":[{"proxies":"a","where":"proxy \"a\""}]}`,
 		},
 		"one without a status": {
 			proxies: []roster.Proxy{running("a", &proxystatus.Status{}), running("b", nil)},
-			want:    `{"lists":[{"proxies":"a"}],"unknown":["Not known for b: no current status."]}`,
+			want:    `{"lists":[{"proxies":"a","where":"proxy \"a\""}],"unknown":["The rules of proxy \"b\" are not known: there is no current status."]}`,
 		},
 		"placed by the log": {
 			proxies: []roster.Proxy{{Name: "a", State: roster.Running, Status: with("old")}}, inLog: "a",
-			want: `{"lists":[{"proxies":"a","rules":[{"name":"retry"}]}]}`,
+			want: `{"lists":[{"proxies":"a","where":"proxy \"a\"","rules":[{"name":"retry"}]}]}`,
 		},
 		"stale, and without room": {
 			proxies: []roster.Proxy{running("a", &proxystatus.Status{
 				Rules: []proxystatus.RuleSet{{Stale: true, Omitted: 7}},
 			})},
-			want: `{"lists":[{"proxies":"a","omitted":7,"stale":true}]}`,
+			want: `{"lists":[{"proxies":"a","where":"proxy \"a\"","omitted":7,"stale":true}]}`,
 		},
 		"a rule for another group": {
 			proxies: []roster.Proxy{running("a", with("for mail"))},
-			want:    `{"lists":[{"proxies":"a","others":1}]}`,
+			want:    `{"lists":[{"proxies":"a","where":"proxy \"a\"","others":1}]}`,
 		},
 		"a rule for this group": {
 			proxies: []roster.Proxy{running("a", with("for billing"))},
-			want:    `{"lists":[{"proxies":"a","rules":[{"name":"retry","text":"m: d"}]}]}`,
+			want:    `{"lists":[{"proxies":"a","where":"proxy \"a\"","rules":[{"name":"retry","text":"m: d","match":"m","action":"d"}]}]}`,
 		},
 		"two sets, of which one was read": {
 			proxies: []roster.Proxy{running("a", with("new")), running("b", with("old")), running("c", with("new"))},
-			want:    `{"lists":[{"proxies":"a, c","rules":[{"name":"retry","text":"type reject: change to release"}]},{"proxies":"b","rules":[{"name":"retry"}]}]}`,
+			want:    `{"lists":[{"proxies":"a, c","where":"proxies \"a\" and \"c\"","rules":[{"name":"retry","text":"type reject: change to release","match":"type reject","action":"change to release"}]},{"proxies":"b","where":"proxy \"b\"","rules":[{"name":"retry"}]}]}`,
 		},
 	} {
 		p := logtest.Sidecar("a")

@@ -23,11 +23,11 @@ func TestEventsSayWhatHappened(t *testing.T) {
 
 	for _, c := range [][3]string{
 		{"share.ack", ack("accept", "reject", "release", "accept", "reject"),
-			"accept orders/0 0,3 ok, reject 1,4, release 2"},
+			"accept orders/0 0,3 also reject 1,4, release 2; broker: ok"},
 		{"share.ack", ack("accept", "gap", "accept", "gap", "accept", "gap", "gap", "accept", "accept"),
-			"accept orders/0 5 records from 0 ok, gap 1,3,5-6"},
+			"accept orders/0 5 records (first offset 0) also gap 1,3,5-6; broker: ok"},
 		{"share.acquire", `"lease":{"ranges":[{"first":2,"last":2,"count":2},{"first":5,"last":6,"count":2}]}`,
-			"got orders/0 2,5-6 delivery 2"},
+			"got orders/0 2,5-6 delivery count 2"},
 		{"share.ack", ack("accept") +
 			`"policy":[{"action":"answer","error_name":"INVALID_RECORD_STATE"},{"name":"chaos","action":"pass"}]`,
 			"accept orders/0 0 client was told INVALID_RECORD_STATE (broker: ok), policy chaos"},
@@ -35,16 +35,16 @@ func TestEventsSayWhatHappened(t *testing.T) {
 			"accept orders/0 0 client got no response (broker: ok)"},
 		{"share.ack",
 			ack("reject") + `"policy":[{"name":"p","action":"change","ranges":[{"first":0,"last":0,"to":"release"}]}]`,
-			"reject orders/0 0 ok, 0 sent as release, policy p"},
+			"reject orders/0 0 broker: ok, 0 changed to release, policy p"},
 		{"share.ack", ack("accept") + `"request":{"carrier":"txn_share_acknowledge"}`,
-			"accept orders/0 0 pending in a transaction"},
+			"accept orders/0 0 broker: pending in a transaction"},
 		{"share.ack", ack("reject", "reject") + logtest.Letters(1, 1, "too large"),
-			"reject orders/0 0-1 ok, dead letter 1 without its payload (unavailable: too large)"},
+			"reject orders/0 0-1 broker: ok, dead letter for 1 without its payload (unavailable: too large)"},
 		{"share.requests", `"requests":{"api":"ShareFetch","count":7,"error_code":999,"error_message":"No."}`,
-			"refused orders/0 error 999 for 7 ShareFetch, unconfirmed, No"},
-		{"share.dead_letter", logtest.Letters(4, 4, ""), "kept orders/0 dead letter 4"},
+			"refused orders/0 error 999 for 7 ShareFetch requests, client not confirmed as a member, No"},
+		{"share.dead_letter", logtest.Letters(4, 4, ""), "kept orders/0 dead letter for 4"},
 		{"share.dead_letter", strings.Replace(logtest.Letters(4, 4, ""), "produced", "lost", 1),
-			"lost orders/0 dead letter 4 lost"},
+			"lost orders/0 dead letter for 4 lost"},
 	} {
 		var out bytes.Buffer
 		p := logtest.Sidecar("a")
