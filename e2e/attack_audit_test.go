@@ -147,7 +147,7 @@ func attackDisk(t *testing.T, r *attackRig) {
 	if got := r.offsets(r.audited(t, r.group), "accept"); len(got) != attackRecords {
 		t.Errorf("the log has %d of Alice's %d Accepts", len(got), attackRecords)
 	}
-	if out, _, _ := fleetCommand(t, "report", r.Audit); !strings.Contains(out, "accounted  ok") {
+	if out, _, _ := fleetCommand(t, "report", r.Audit); !strings.Contains(out, "Accounting  OK") {
 		t.Errorf("the flood spoils Alice's report:\n%s", out)
 	}
 }

@@ -66,7 +66,8 @@ func clientsReject(t *testing.T, c *kafka.Cluster, kinds []client.Kind) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if out, err := exec.CommandContext(ctx, program, "explain", name+"/0/0", "--group", last, p.Audit).CombinedOutput(); !strings.Contains(string(out), "kept as a dead letter") {
+	if out, err := exec.CommandContext(ctx, program, "explain", name+"/0/0", "--group", last,
+		p.Audit).CombinedOutput(); !strings.Contains(string(out), "dead-lettered") {
 		t.Errorf("explain does not know the dead letter: %v\n%s", err, out)
 	}
 

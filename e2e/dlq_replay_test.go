@@ -91,7 +91,7 @@ func replayAfterKill(f *dlqFixture) {
 func replayLostSpool(f *dlqFixture) {
 	r := newLossRig(f, "{name: dlq, builtin: dlq}") // its topic does not exist
 	r.rejectHalf()
-	r.awaitReport("10 with a dead letter")
+	r.awaitReport("10 dead-lettered")
 
 	f.must(f.proxy.Kill())
 	f.must(os.RemoveAll(filepath.Join(f.proxy.Dir, "state")))

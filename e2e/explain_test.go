@@ -94,7 +94,7 @@ func TestExplainOnKafka(t *testing.T) {
 		cl, record := r.hold(2)
 		record.Ack(kgo.AckRelease)
 		r.must(cl.FlushAcks(t.Context()))
-		r.says(0, "kept as a dead letter", `"delivery_limit":2,"limit_source":"broker"`)
+		r.says(0, "dead-lettered", `"delivery_limit":2,"limit_source":"broker"`)
 		r.says(1, "there is no record at this offset", `"markers":[1]`)
 	})
 	t.Run("limit8", func(t *testing.T) {
@@ -109,7 +109,7 @@ func TestExplainOnKafka(t *testing.T) {
 		r := newStoryRig(t, c, "2")
 		r.must(c.ShareGroup(t.Context(), r.group, map[string]string{"share.record.lock.duration.ms": "2000"}))
 		r.hold(2)
-		r.says(0, "kept as a dead letter", "share.dead_letter")
+		r.says(0, "dead-lettered", "share.dead_letter")
 	})
 	t.Run("leader", func(t *testing.T) {
 		r := newStoryRig(t, c, "5")

@@ -160,7 +160,7 @@ func TestFleetPodDies(t *testing.T) {
 	testkit.Within(t, time.Minute, "the page to miss the pod", func() bool { return metric(`ackproxy_fleet_proxies{state="silent"}`) == 1 })
 	testkit.Within(t, time.Minute, "explain to miss the pod", func() bool {
 		_, said, _ := fleetCommand(t, "explain", "another-topic/0/0", "--group", g, from)
-		return strings.Contains(said, "fallen silent")
+		return strings.Contains(said, "stopped logging")
 	})
 	if out, _, _ := fleetCommand(t, "explain", t.Name()+"/0/1", "--admin", admin); out == "" && records < 1000 {
 		t.Error("/events of the page lacks the record")
@@ -200,7 +200,7 @@ func TestFleetPodDies(t *testing.T) {
 		if asked++; got.State == map[string]string{"accept": "accepted", "reject": "rejected", "release": "archived"}[last.Type] {
 			continue
 		}
-		_, silent, _ := strings.Cut(said, "fallen silent")
+		_, silent, _ := strings.Cut(said, "stopped logging")
 		unknown, oldest = unknown+1, max(oldest, killed.Sub(last.At))
 		diedUnseen := last.Type == "release" && last.DeliveryCount == 4 // the last delivery did not reach the member
 		if got.State != "unknown" && got.State != "no_delivery" && out != "" || !strings.Contains(string(got.Lacks)+silent, "pod-2") || victim[offset].At != last.At && !diedUnseen || oldest > 10*time.Second {

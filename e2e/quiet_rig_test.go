@@ -33,7 +33,7 @@ const (
 )
 
 // harmlessNote matches the notes that point to dead letters, and to their replay.
-var harmlessNote = regexp.MustCompile(`replayed\. The copies count as new records\.$|ackproxy dlq inspect `)
+var harmlessNote = regexp.MustCompile(`replayed\. The replayed copies count as new records\.$|ackproxy dlq inspect `)
 
 // healthyRun is a group with a topic of the same name, and those who watch it.
 type healthyRun struct {

@@ -149,9 +149,11 @@ func explainUndelivered(f *dlqFixture) {
 
 	for _, log := range []string{from, " " + f.proxy.Audit + " --upstream " + f.cluster.Bootstrap()} {
 		out := f.eventually("ackproxy explain "+f.topic+" --key-hex 000000000000008c"+log, "(hex 000000000000008c)",
-			done.Group+": accepted", stuck.Group+": not delivered yet, it waits behind a blocked offset",
-			late.Group+": no delivery in the log, and the group has settled nothing", "share.auto.offset.reset=latest", gone+": not delivered yet, no member reads the partition")
-		f.eventually(suggestedLine.FindStringSubmatch(out)[1], "/0/0 in group "+stuck.Group+": ", "Delivery 1")
+			done.Group+`": accepted`,
+			stuck.Group+`": not delivered yet, waiting behind a record that blocks the partition`,
+			late.Group+`": no delivery in the log, and the group has settled nothing`, "share.auto.offset.reset=latest",
+			gone+`": not delivered yet, no member reads the partition`)
+		f.eventually(suggestedLine.FindStringSubmatch(out)[1], `/0/0 in group "`+stuck.Group+`": `, "Delivery 1")
 	}
 	f.eventually("ackproxy explain "+f.topic+"/0/150"+from, "there is no such offset")
 	f.eventually("ackproxy explain "+f.topic+"/1/0"+from, "The last partition of the topic is 0")
@@ -162,7 +164,8 @@ func explainUndelivered(f *dlqFixture) {
 		_, err := late.Fetch(within(f.T, 2*time.Second), 1, 1)
 		return err == nil
 	})
-	f.eventually("ackproxy explain "+f.topic+"/0/140 --group "+late.Group+from, "the group has passed it", "share.auto.offset.reset=latest")
+	f.eventually("ackproxy explain "+f.topic+"/0/140 --group "+late.Group+from, "the group has moved past this offset",
+		"share.auto.offset.reset=latest")
 }
 
 // The offsets have: a record, an aborted one, its marker, and one of an open transaction.
@@ -177,12 +180,13 @@ func explainTransactions(f *dlqFixture) {
 	f.must(producer.EndTransaction(f.ctx, kgo.TryAbort))
 	f.must(producer.BeginTransaction())
 	f.must(producer.ProduceSync(f.ctx, &kgo.Record{}).FirstErr())
-	for offset, want := range []string{"accepted", "its transaction was aborted", "there is no record at this offset", "it waits for an open transaction"} {
+	for offset, want := range []string{"accepted", "its transaction was aborted", "there is no record at this offset",
+		"waiting for an open transaction"} {
 		f.eventually(fmt.Sprintf("ackproxy explain %s/0/%d%s", f.topic, offset, from), want)
 	}
 	_, err := f.cluster.Admin().DeleteRecords(f.ctx, kadm.Offsets{f.topic: {0: {Topic: f.topic, At: 2}}})
 	f.must(err)
-	f.eventually("ackproxy explain "+f.topic+"/0/1"+from, "the record has expired")
+	f.eventually("ackproxy explain "+f.topic+"/0/1"+from, "the topic no longer has the record")
 }
 
 // Whichever way explain is called, its command finds the dead letter, and that of dlq inspect would return it.
@@ -192,7 +196,7 @@ func suggestedCommands(f *dlqFixture) {
 	f.settle(f.join("g"), 1, policy.Reject)
 	reader := f.file("audit: {sinks: [{type: kafka, topic: audit." + f.topic + ", cluster: {bootstrap: [" + f.cluster.Bootstrap() + "]}}]}")
 	for _, log := range []string{from, from + " -c " + reader, from + " -c " + f.config, " --admin " + f.proxy.Admin, " " + f.proxy.Audit} {
-		out := f.eventually("ackproxy explain "+f.topic+"/0/0"+log, "kept as a dead letter")
+		out := f.eventually("ackproxy explain "+f.topic+"/0/0"+log, "dead-lettered")
 		f.eventually(suggestedLine.FindStringSubmatch(out)[1], f.dlq+"/0/0\t"+f.topic+"/0/0")
 	}
 	out := f.eventually("ackproxy dlq inspect --topic "+f.dlq+" -c "+reader, letter.MessageRejected)

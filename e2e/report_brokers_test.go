@@ -54,7 +54,7 @@ func TestBrokersAlone(t *testing.T) {
 			return len(r.Findings) == 1 && strings.Contains(r.Findings[0].Text, text) && r.Topics[0].Lag != nil && *r.Topics[0].Lag == lag
 		})
 	}
-	await(500, "Nobody fetches")
+	await(500, "No member is fetching")
 	config := survey.Groups[name].Config
 	if config.Number(sharelag.DeliveryLimit) != 3 || config.Number(sharelag.Window) != 300 || survey.Topics[name][sharelag.CleanupPolicy] != "delete" {
 		t.Errorf("settings: %v, %v", config, survey.Topics)

@@ -293,7 +293,8 @@ func neverRejoins(t *testing.T, c *kafka.Cluster) {
 	}
 	r.awaitLimit(event.KindLimited, event.ReasonNotRejoined, m.Group)
 	r.awaitLog("has not rejoined its group")
-	if text := string(r.read("report")); !strings.Contains(text, m.ID) || !strings.Contains(text, "Restart it.") {
+	if text := string(r.read("report")); !strings.Contains(text, m.ID) || !strings.Contains(text,
+		"Restart that consumer.") {
 		t.Errorf("the report does not name the member, and say to restart it:\n%s", text)
 	}
 	noError(t, conn.Join(m, r.topic))

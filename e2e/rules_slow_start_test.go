@@ -311,7 +311,7 @@ func quotaWithoutBacklog(t *testing.T, c *kafka.Cluster) {
 			t.Errorf("%s has the findings %+v, want none", pair[0].Group, found)
 		}
 	}
-	if status := string(r.read("status")); !strings.Contains(status, "applies slow start") {
+	if status := string(r.read("status")); !strings.Contains(status, "is applying slow start") {
 		t.Errorf("want slow start in the status:\n%s", status)
 	}
 }

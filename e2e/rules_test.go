@@ -143,7 +143,8 @@ func TestRuleRetries(t *testing.T) {
 		}
 	}
 	story := string(r.read("explain", r.topic+"/0/4"))
-	if !regexp.MustCompile(`changed it to release: .*\bretry\b`).MatchString(story) || strings.Contains(story, "dry run") || r.logs("key-3") {
+	if !regexp.MustCompile(`changed the acknowledgement to Release: .*\bretry\b`).MatchString(story) ||
+		strings.Contains(story, "dry run") || r.logs("key-3") {
 		t.Errorf("the story is wrong, or the log has a key:\n%s", story)
 	}
 }
@@ -223,7 +224,10 @@ func TestRuleFreesPartition(t *testing.T) {
 	}
 	cl.MarkAcks(kgo.AckAccept, slow...)
 	renewUntil("the records behind the window", func() bool { return other.Settled() > window }, stuck)
-	renewUntil("a note about the member", func() bool { return bytes.Contains(r.read("report", "-o", "json"), []byte("still renews")) }, stuck)
+	renewUntil("a note about the member", func() bool {
+		return bytes.Contains(r.read("report", "-o", "json"),
+			[]byte("still renewing"))
+	}, stuck)
 	stuck.Ack(kgo.AckAccept)
 	cl.Close()
 	r.awaitSettled(g)
@@ -236,7 +240,8 @@ func TestRuleFreesPartition(t *testing.T) {
 		t.Errorf("%+v", row)
 	}
 	story := string(r.read("explain", r.topic+"/0/1"))
-	if !regexp.MustCompile(`changed it to reject: .*\bskip\b`).MatchString(story) || !strings.Contains(story, "Already settled") || strings.Contains(story, "accepted") || r.logs("ack_not_held") {
+	if !regexp.MustCompile(`changed the acknowledgement to Reject: .*\bskip\b`).MatchString(story) ||
+		!strings.Contains(story, "Already settled") || strings.Contains(story, "accepted") || r.logs("ack_not_held") {
 		t.Error(story)
 	}
 	if !r.logs(`"rules":[{"name":"skip","match":"offsets 1, type renew","do":"change to reject","dry_run":false}]`) {

@@ -127,7 +127,7 @@ func TestRemovedDuringAnOutage(t *testing.T) {
 		t.Errorf("%d of 400 dead letters have arrived", n)
 	}
 	r.check(r.proxy.Stop())
-	r.wantStory("orders/0/0", "kept as a dead letter")
+	r.wantStory("orders/0/0", "dead-lettered")
 }
 
 func TestLostAtTheStop(t *testing.T) {
@@ -143,7 +143,7 @@ func TestLostAtTheStop(t *testing.T) {
 	if log := r.proxy.Logs(50); !strings.Contains(log, "dead letters are lost from the spool: 3") {
 		t.Error("the log does not report the loss")
 	}
-	r.wantStory("orders/0/2", "billing: rejected", "Its dead letter was lost")
+	r.wantStory("orders/0/2", `"billing": rejected`, "Its dead letter was lost")
 }
 
 func TestSegmentEmptied(t *testing.T) {
@@ -155,6 +155,6 @@ func TestSegmentEmptied(t *testing.T) {
 	r.check(os.Truncate(files[0], 0))
 	r.reject(1)
 	r.check(r.proxy.Stop())
-	r.wantStory("orders/0/0", "billing: rejected", "lost the dead letter")
-	r.wantStory("orders/0/3", "kept as a dead letter")
+	r.wantStory("orders/0/0", `"billing": rejected`, "lost the dead letter")
+	r.wantStory("orders/0/3", "dead-lettered")
 }

@@ -46,8 +46,9 @@ func TestOnCall(t *testing.T) {
 
 	letter := o.refuseLetter(t)
 	o.makeRulesStale(t)
-	out := o.awaitStatus(t, `(?m)^canary-\S+ ! .* STALE: retry-one ! .* none$`, `(?m)^billing-\S+ ! .*: retry-two .* 1 refused !$`,
-		`(?m)^billing-\S+  .*: retry-two .* none$`, `canary-\S+ differs in its rules`)
+	out := o.awaitStatus(t, `(?m)^canary-\S+ ! .* retry-one \(checksum \w+, STALE\) ! .* none$`,
+		`(?m)^billing-\S+ ! .* retry-two .* 1 refused !$`,
+		`(?m)^billing-\S+  .* retry-two .* none$`, `"canary-\S+" differs from its peers in its rules`)
 	t.Log("\n" + out)
 	if all := out + script(t, o.dir, statusInPage+" -o json"); strings.Contains(all, secretKey) {
 		t.Errorf("status shows the key of a rule:\n%s", all)

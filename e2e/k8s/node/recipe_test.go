@@ -320,13 +320,14 @@ func auditsAndKeeps(t *testing.T, c *kafka.Cluster, dir string) {
 	// The audit line for a dead letter that leaves the spool follows the dead letter.
 	testkit.Within(t, time.Minute, "the audit log says that the spools have passed on their dead letters", func() bool {
 		out = paste(t, dir, "kubectl ackproxy report")
-		return !strings.Contains(out, "no audit event says that it has passed them on")
+		return !strings.Contains(out, "spooled lists them")
 	})
 	t.Log(out)
 	if !strings.Contains(out, "kafka.example.com:9093: ok\naudit topic ackproxy.audit: ok\ndead-letter topic dlq.orders: ok\n") {
 		t.Error("validate does not check what the page reads")
 	}
-	if !regexp.MustCompile(`accounted +ok`).MatchString(out) || !regexp.MustCompile(fmt.Sprintf(`dlq\.orders .* full +\d+ +%d `, len(want))).MatchString(out) {
+	if !regexp.MustCompile(`Accounting +OK`).MatchString(out) ||
+		!regexp.MustCompile(fmt.Sprintf(`dlq\.orders .* full +\d+ +%d `, len(want))).MatchString(out) {
 		t.Error("report or dlq inspect does not tell the result")
 	}
 	if restarts := run(t, "", "kubectl", "get", "pod", "-l", "app=billing", "-o", "jsonpath={..initContainerStatuses[0].restartCount}"); restarts != "0 0" {

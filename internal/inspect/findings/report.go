@@ -232,8 +232,8 @@ type Topic struct {
 	// PartitionsWithoutLag counts the partitions whose records are not in Lag, because the group has acknowledged
 	// nothing there.
 	PartitionsWithoutLag int `json:"partitions_without_lag,omitempty"`
-	// ShortReasons is Reasons without the remarks that the notes of the report have, too.
-	ShortReasons map[Question]string `json:"-"`
+	// ReasonsWithoutNotes has a shorter form of each reason that ends with a note of the report.
+	ReasonsWithoutNotes map[Question]string `json:"-"`
 	// OldestWaitingMs is the age of the oldest record of the lag, at least.
 	OldestWaitingMs int64 `json:"oldest_waiting_ms,omitempty"`
 	LagTrend        Trend `json:"lag_trend,omitempty"`

@@ -174,9 +174,9 @@ func TestHoles(t *testing.T) {
 	}
 
 	holes := l.Holes()
-	if len(holes) != 1 || holes[0].Stream != "s/1" || holes[0].What != "10 lines of s/1" ||
+	if len(holes) != 1 || holes[0].Stream != "s/1" || holes[0].What != `10 events of proxy "s" (run "1")` ||
 		holes[0].From.Second() != 29 || holes[0].To.Second() != 40 {
-		t.Errorf("holes: got %+v, want 10 lines of s/1 from second 29 to 40", holes)
+		t.Errorf("holes: got %+v, want 10 events of s/1 from second 29 to 40", holes)
 	}
 	if s := l.Streams(); len(s) != 2 || s[0].From.Second() != 0 || s[0].To.Second() != 59 {
 		t.Errorf("streams: got %v, want 2, the first from second 0 to 59", s)

@@ -92,7 +92,7 @@ func TestExplainFiles(t *testing.T) {
 	}{
 		"new old.gz":  {0, "Delivered 3 times", ""},
 		"new cut":     {0, "Delivered 3 times", "is cut off"},
-		"new":         {0, "Not in the log", ""},
+		"new":         {0, "Missing from the audit log", ""},
 		"new missing": {1, "", "missing: no such file"},
 		"bad":         {1, "", "bad"},
 	} {

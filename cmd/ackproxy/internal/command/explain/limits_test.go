@@ -14,7 +14,7 @@ import (
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
-const pauseInForce = `Rule "database-down" has paused group g since `
+const pauseInForce = `Rule "database-down" has paused group "g" since `
 
 // pausedAt10 has a group that has released offset 0, accepted 1 to 200, and is then limited until the time 200.
 func pausedAt10(m *logtest.Consumer, terms string) logtest.ReportedLimit {
@@ -43,7 +43,7 @@ func TestExplainBeginsWithAPause(t *testing.T) {
 		"redelivered after it": {"orders/0/0", logtest.PauseByRule, func(l logtest.ReportedLimit) {
 			l.End(200)
 			l.Deliver(201, 0, 0, 2).Ack(202, "accept")
-		}, `Rule "database-down" paused group g from `, "accepted"},
+		}, `Rule "database-down" paused group "g" from `, "accepted"},
 	} {
 		m := logtest.Sidecar("a")
 		limit := pausedAt10(m, c.terms)
@@ -52,8 +52,10 @@ func TestExplainBeginsWithAPause(t *testing.T) {
 		}
 
 		r := clitest.RunWithStdin(m.String(), "explain", c.record, "-")
-		if !strings.HasPrefix(r.Out, c.first) || !strings.Contains(r.Out, c.state) {
-			t.Errorf("%s: want %q first, and %q, in\n%s%s", name, c.first, c.state, r.Out, r.Err)
+		beginsWithRecord := strings.HasPrefix(r.Out, c.record)
+		if !beginsWithRecord || !strings.Contains("\n"+r.Out, "\n"+c.first) || !strings.Contains(r.Out, c.state) {
+			t.Errorf("%s: want the record first, a line that begins with %q, and %q, in\n%s%s", name, c.first, c.state,
+				r.Out, r.Err)
 		}
 
 		r = clitest.RunWithStdin(m.String(), "explain", c.record, "-", "-o", "json")
@@ -85,8 +87,8 @@ func TestPauseIsFoundThroughTheIndex(t *testing.T) {
 
 	for _, record := range []string{"orders/0/0", "orders/0/300"} {
 		r := clitest.RunWithStdin("", "explain", record, "--from", "kafka://"+broker+"/audit")
-		if !strings.HasPrefix(r.Out, pauseInForce) || strings.Contains(r.Err, "no usable index") {
-			t.Errorf("%s: want %q first, by the index:\n%s%s", record, pauseInForce, r.Out, r.Err)
+		if !strings.Contains(r.Out, pauseInForce) || strings.Contains(r.Err, "no usable index") {
+			t.Errorf("%s: want %q, by the index:\n%s%s", record, pauseInForce, r.Out, r.Err)
 		}
 	}
 }

@@ -18,13 +18,13 @@ func TestLongStories(t *testing.T) {
 			`Client "a" renewed the lock after 16 min 40 s.`},
 		"one refusal": {"The broker refused the acknowledgement: INVALID_RECORD_STATE", "another 498 times",
 			"another 499 times"},
-		"alternation": {"996 more events, within 16 min 35 s: 498 renew (refused), 498 renew."},
-		"deliveries": {"Delivered 1000 times, to a,", "more deliveries to a, within",
+		"alternation": {"996 more events, over 16 min 35 s: 498 renew (refused), 498 renew."},
+		"deliveries": {`Delivered 1000 times, to client "a",`, `more deliveries to client "a", over`,
 			"released, will be delivered again"},
-		"one count":      {"990 more deliveries to a, within 16 min 29 s: 990 not acknowledged."},
-		"many proxies":   {"Delivered 1000 times, to p0, p1, p2 and 997 more"},
+		"one count":      {`990 more deliveries to client "a", over 16 min 29 s: 990 not acknowledged.`},
+		"many proxies":   {`Delivered 1000 times, to clients "p0", "p1", "p2" and 997 more`},
 		"no ends":        {"990 with an unknown outcome", "more gaps hide"},
-		"late responses": {"the log has 1000 of them"},
+		"late responses": {"The audit log has 1000 of these deliveries"},
 	}
 
 	for name, write := range logtest.Long {

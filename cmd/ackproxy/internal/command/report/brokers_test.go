@@ -65,7 +65,7 @@ func TestOnlyBrokers(t *testing.T) {
 		t.Errorf("got %+v, want no findings, 1 topic, KeepsUp ok and Accounted not checked", d)
 	}
 	if r := clitest.RunWithStdin("", "report", "--upstream", address, "--group",
-		"billing"); !regexp.MustCompile(`arrived( +0)+ +1\b`).MatchString(r.Out) {
+		"billing"); !regexp.MustCompile(`arrived in the topic( +0)+ +1\b`).MatchString(r.Out) {
 		t.Errorf("got %+v, want 1 arrival in the timeline", r)
 	}
 

@@ -18,7 +18,8 @@ func TestReportBeginsWithAPause(t *testing.T) {
 
 	other := l.Member("pod-c")
 	other.In("mail").Deliver(1790, 0, 0, 1).Ack(1791, "reject")
-	const first = "Rule database-down has paused group billing on pod-a and pod-b since 09:10:00, until 2026-01-16 10:00:00.\n"
+	const first = "Rule \"database-down\" has paused group \"billing\" on proxies \"pod-a\" and \"pod-b\" since " +
+		"09:10:00, until\n2026-01-16 10:00:00.\n"
 	for _, flags := range [][]string{
 		{"--all"},
 		{"--group", "billing"},
@@ -30,7 +31,7 @@ func TestReportBeginsWithAPause(t *testing.T) {
 			t.Errorf("%q: want it to begin with %q:\n%s", flags, first, r.Out)
 		}
 		for _, want := range []string{"limited (rule database-down)", "Backlog     Paused or limited  See LIMITED.",
-			"paused, s: rule database-down",
+			"seconds paused: rule database-down",
 			"To lift the limit: ackproxy rules remove database-down"} {
 			if !strings.Contains(r.Out, want) {
 				t.Errorf("%q: want %q in\n%s", flags, want, r.Out)

@@ -160,7 +160,7 @@ func TestNothingToReportOnIsNotCalm(t *testing.T) {
 		"--since 2026-02-01": "It covers 2026-01-15 09:00:00 to 09:09:54 UTC.",
 	} {
 		r := clitest.RunWithStdin(healthy().String(), strings.Fields("report "+flags)...)
-		if !strings.Contains(strings.ReplaceAll(r.Out, "\n", " "), want) || strings.Contains(r.Out, " ok ") {
+		if !strings.Contains(strings.ReplaceAll(r.Out, "\n", " "), want) || strings.Contains(r.Out, " OK ") {
 			t.Errorf("%s: got %+v, want %q and no ok", flags, r, want)
 		}
 	}
@@ -240,11 +240,11 @@ func TestLongReportIsCut(t *testing.T) {
 	}
 
 	r := clitest.RunWithStdin(l.String(), "report")
-	if strings.Count(r.Out, "Next:") != maxFindingsPerKind || strings.Count(r.Out, "Also:") != 27 ||
+	if strings.Count(r.Out, "Inspect:") != maxFindingsPerKind || strings.Count(r.Out, "Also:") != 27 ||
 		!strings.Contains(r.Out, "pod-29") || strings.Contains(r.Out, "billing  pod-0") {
 		t.Errorf("want the findings and the pods cut to the worst, got\n%s", r.Out)
 	}
-	if r := clitest.RunWithStdin(l.String(), "report", "--all"); strings.Count(r.Out, "Next:") != 30 ||
+	if r := clitest.RunWithStdin(l.String(), "report", "--all"); strings.Count(r.Out, "Inspect:") != 30 ||
 		!strings.Contains(r.Out, "pod-0") {
 		t.Errorf("--all: want 30 findings and all pods, got\n%s", r.Out)
 	}

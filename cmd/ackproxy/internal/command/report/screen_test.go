@@ -34,11 +34,11 @@ func TestReportFitsOneScreen(t *testing.T) {
 	}{
 		"seven groups": {"", gaps(0), []string{"Not shown: ", "Backlog not checked", "pause payouts"}},
 		"a few gaps":   {"", gaps(3), []string{"silent-0 is silent", "silent-2 is silent"}},
-		"many gaps":    {"", gaps(100), []string{"silent-0 is silent", "92 more gaps: silent-8"}},
+		"many gaps":    {"", gaps(100), []string{"silent-0 is silent", `more gaps, for proxies "silent-`}},
 		"the same fix": {"thumbnails", func(d *document) {
 			d.Findings = append(d.Findings, d.Findings...)
 		}, []string{"Fix: "}},
-		"a pause": {"paused", gaps(0), []string{"Rule database-down has paused"}},
+		"a pause": {"paused", gaps(0), []string{`Rule "database-down" has paused`}},
 		"many ended pauses": {"shipping", func(d *document) {
 			ended := findings.Finding{
 				Kind:   findings.Limited,
@@ -46,7 +46,8 @@ func TestReportFitsOneScreen(t *testing.T) {
 				Causes: map[ledger.Cause]int64{event.ReasonRule: 0},
 			}
 			d.Findings = append(d.Findings, slices.Repeat([]finding{{Finding: ended}}, 40)...)
-		}, []string{"  accounted ", "Next: ", "Ended: A pause has ended.\nNot shown: ", " ended limits. --all"}},
+		}, []string{"  Accounting ", "Inspect: ", "Ended: A pause has ended.\nNot shown: ",
+			" ended pauses or limits. --all"}},
 		"a long wait": {"labels", func(d *document) {
 			d.Groups[0].LongWait = &triage.LongWait{OldestWaitingMs: 90_000}
 		}, []string{"Backlog: "}},
@@ -113,7 +114,7 @@ func TestLoneProxyIsNamedOnlyInJSON(t *testing.T) {
 	}
 
 	text := clitest.RunWithStdin(l.String(), "report", "-").Out
-	if !strings.Contains(text, "outlier: worker-2") || strings.Contains(text, " on gate") {
+	if !strings.Contains(text, "outlier (client worker-2)") || strings.Contains(text, " on gate") {
 		t.Errorf("want the outlier without the name of the only proxy, got\n%s", text)
 	}
 

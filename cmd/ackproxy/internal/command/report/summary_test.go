@@ -86,17 +86,17 @@ func TestSevenIncidentsFitOnTwoScreens(t *testing.T) {
 	if len(fixes) != 6 {
 		t.Errorf("got %d commands, want one for each group that is not paused", len(fixes))
 	}
-	if !strings.Contains(out, "failing: orders; limited: rule database-down") {
+	if !strings.Contains(out, "failing (topic orders), limited (rule database-down)") {
 		t.Error("want the cause in the row of the paused group")
 	}
-	if verdict := strings.Index(out, " findings in "); strings.Index(out, "Rule database-down") > verdict ||
-		strings.Index(out, "Rule small") < verdict {
+	if verdict := strings.Index(out, " findings in "); strings.Index(out, `Rule "database-down"`) > verdict ||
+		strings.Index(out, `Rule "small"`) < verdict {
 		t.Error("want the pause in force before the verdict, and the limit that has ended after it")
 	}
 
 	for _, flags := range [][]string{{"--all"}, {"--group", "labels"}} {
 		if out := clitest.RunWithStdin(sevenIncidents().String(),
-			append([]string{"report", "-"}, flags...)...).Out; !strings.Contains(out, "Timeline of labels") {
+			append([]string{"report", "-"}, flags...)...).Out; !strings.Contains(out, `Timeline of group "labels"`) {
 			t.Errorf("%q: want a timeline in\n%s", flags, out)
 		}
 	}

@@ -1,6 +1,7 @@
 package report
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"os"
@@ -275,7 +276,7 @@ func (p *printer) printCheckResults(r *findings.Report, topics []findings.Topic)
 		for _, q := range findings.Questions {
 			result := fmt.Sprintf("%-*s  ", width, labels[q])
 			question := fmt.Sprintf("%s%-12s", indent, q.Label())
-			reason := t.ShortReasons[q] // the notes follow
+			reason := cmp.Or(t.ReasonsWithoutNotes[q], t.Reasons[q]) // the notes follow
 			p.printWrapped(term.Plain, question+p.look.Paint(checkResultStyles[t.Checks[q]], result),
 				strings.Repeat(" ", len(question+result)), reason)
 		}

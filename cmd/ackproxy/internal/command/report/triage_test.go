@@ -36,7 +36,7 @@ func TestFirstScreenHasEveryGroupInTrouble(t *testing.T) {
 	rows := strings.Split(out, "\n")[4:]
 	for i, row := range rows[:groups-healthy] {
 		if !strings.HasPrefix(row, fmt.Sprint("group-", groups-1-i, "  ongoing")) ||
-			!strings.HasSuffix(row, "failing: orders; lost") {
+			!strings.HasSuffix(row, "failing (topic orders), lost") {
 			t.Fatalf("row %d: want the next group as ongoing, failing and lost; got\n%s", i, out)
 		}
 	}

@@ -28,7 +28,7 @@ func TestProxyThatStartsAfterResume(t *testing.T) {
 		"--state", t.TempDir())
 	admin := "--admin=" + proxy.Admin
 	holdRecord(t, proxy)
-	execute("status", admin).want(t, 0, "applies slow start to payouts")
+	execute("status", admin).want(t, 0, `is applying slow start to group "payouts"`)
 	execute("resume", "payouts", "--no-ease", admin, patiently).want(t, 0, "Slow start is off")
 
 	if status := execute("status", admin).text; strings.Contains(status, "slow start") {

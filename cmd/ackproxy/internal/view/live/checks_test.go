@@ -30,7 +30,7 @@ func TestChecksKeepAGroupWithoutMembers(t *testing.T) {
 
 	got := visibleGroupChecks(topics, shown, "")
 	if len(got) != 2 || got[1].Group != "gone" || *got[1].Lag != 5 ||
-		got[1].Checks[findings.KeepsUp] != findings.Found || got[1].Reasons[findings.KeepsUp] != "b: why" {
+		got[1].Checks[findings.KeepsUp] != findings.Found || got[1].Reasons[findings.KeepsUp] != `Topic "b": why` {
 		t.Errorf("checks: got %+v, want two groups, the second being gone with lag 5 and a finding", got)
 	}
 	if got := visibleGroupChecks(topics, shown, "bill"); len(got) != 1 {

@@ -139,7 +139,7 @@ func TestInjectedFaultsAreTheFirstNote(t *testing.T) {
 	l.Member("pod-a").Deliver(0, 0, 9, 1).
 		Ack(1, "reject", logtest.Accepted, `"policy":[{"name":"chaos","action":"pass","reason":"rule slow"}]`)
 	if notes := attention(t, feedOf(t, l.Lines()...), Config{}, after(2)); len(notes) != 2 ||
-		!strings.Contains(notes[0].Text, "chaos rule slow") {
+		!strings.Contains(notes[0].Text, `chaos rule "slow"`) {
 		t.Errorf("notes: got %+v, want two, the first about the chaos rule slow", notes)
 	}
 }

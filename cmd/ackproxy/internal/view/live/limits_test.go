@@ -19,8 +19,8 @@ func TestPageBeginsWithAPauseAndNamesRules(t *testing.T) {
 	if want := []string{"deliveries_limited", "lost", "limited", "rule_acted"}; !slices.Equal(kindsOf(notes), want) {
 		t.Fatalf("notes: got %+v, want the kinds %q", notes, want)
 	}
-	if !strings.HasPrefix(notes[0].Text, "Policy dlq is down") ||
-		!strings.HasPrefix(notes[3].Text, "Rule retry delayed") {
+	if !strings.HasPrefix(notes[0].Text, `Policy "dlq" is down`) ||
+		!strings.HasPrefix(notes[3].Text, `Rule "retry" delayed`) {
 		t.Errorf("want the policy first and the rule last, got %+v", notes)
 	}
 }
