@@ -147,14 +147,15 @@ func TestOlderReleaseReadsNewerLimits(t *testing.T) {
 			reasons = append(reasons, limit.Reason)
 		}
 		slices.Sort(reasons)
-		if fmt.Sprint(reasons) != want.reasons || strings.Contains(string(text), "half a lock") != want.knows {
+		if fmt.Sprint(reasons) != want.reasons || strings.Contains(string(text), "in half ") != want.knows {
 			t.Errorf("%s reports the limits %v, want %s, and the words for fit_lock: %v", program, reasons, want.reasons, want.knows)
 		}
 		status := strings.Join(strings.Fields(output(t, dir, program, "status", log)), " ")
 		if !strings.Contains(status, "billing (rule database-down)") || !strings.Contains(status, "bad-pod") || strings.Contains(status, "orders:1,2") != want.knows {
 			t.Errorf("%s has the status %s; want both pauses, and the partitions: %v", program, status, want.knows)
 		}
-		if strings.Contains(status, "slows labels") != want.knows {
+		if (strings.Contains(status, "slows labels") || strings.Contains(status,
+			`is slowing group "labels"`)) != want.knows {
 			t.Errorf("%s has the status %s; want the slowed group: %v", program, status, want.knows)
 		}
 		if lines := output(t, dir, program, "tail", "--until", "1s", log); !strings.Contains(lines, "easing") || !strings.Contains(lines, "not rejoined") {

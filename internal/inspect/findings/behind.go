@@ -175,7 +175,7 @@ func (b *backlog) checkYoungBacklog() explainedCheck {
 	case b.hasNoMembers() && b.lag > 0:
 		return newRecordsWithoutMember
 	case !holdsOldRecords:
-		return checkPassed("None of the waiting records is older than 10 s.")
+		return checkPassed("No record has been waiting for more than 10 s.")
 	case grows:
 		return checkInconclusive(
 			"Members are processing the older records, and recently more records have arrived than were settled. " +

@@ -45,9 +45,9 @@ func TestBreakerIsNoFaultOfTheTopic(t *testing.T) {
 		want          ledger.Cause
 		text          string
 	}{
-		"the topic fails":     {"change", `"cause":"no_dead_letter"`, CauseDeadLetterTopic, "At least 300 Rejects"},
-		"the breaker is open": {"change", `"cause":"breaker_open"`, CauseBreakerOpen, "At least 300 Rejects"},
-		"an older release":    {"change", olderReason, CauseBreakerOpen, "At least 300 Rejects"},
+		"the topic fails":     {"change", `"cause":"no_dead_letter"`, CauseDeadLetterTopic, "at least 300 deliveries"},
+		"the breaker is open": {"change", `"cause":"breaker_open"`, CauseBreakerOpen, "at least 300 deliveries"},
+		"an older release":    {"change", olderReason, CauseBreakerOpen, "at least 300 deliveries"},
 		"Rejects pass":        {"pass", `"cause":"breaker_open"`, CauseBreakerOpen, "circuit breaker was open"},
 	} {
 		l := thousandAccepted()

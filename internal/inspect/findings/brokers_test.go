@@ -73,15 +73,15 @@ func TestWhatHappensAfterTheLastDelivery(t *testing.T) {
 		"lines are on their way": {nothing, standing{at: 101, start: 1010, end: 1020, arrive: 10}, false, "ok ok ok",
 			"20 too recent to be logged"},
 		"an older copy of the log": {nothing, standing{at: 200, start: 1990, end: 2000, arrive: 10}, false,
-			"not_checked ok ok", "1,000 unknown"},
+			"not_checked ok ok", "1,000 with an unknown outcome"},
 		"the proxy is bypassed": {leaves, standing{at: 200, start: 1990, end: 2000, arrive: 10}, false,
-			"finding ok ok unseen", "1,000 unseen"},
+			"finding ok ok unseen", "1,000 with no delivery in the log"},
 		"bypassed for an hour": {leaves, standing{at: 3700, start: 1990, end: 2000}, false, "finding ok ok unseen",
-			"1,000 unseen"},
+			"1,000 with no delivery in the log"},
 		"bypassed for one batch": {leaves, standing{at: 200, start: 1000, end: 1050}, false,
-			"finding ok ok unseen", "50 unseen"},
+			"finding ok ok unseen", "50 with no delivery in the log"},
 		"settled after the log": {holds, standing{at: 200, start: 1000, end: 1001}, false,
-			"not_checked ok ok", "1 unknown"},
+			"not_checked ok ok", "1 with an unknown outcome"},
 		"the only member hangs": {hangs, standing{
 			at:     145,
 			start:  990,
@@ -152,9 +152,9 @@ func TestRecordsBeforeThePeriodsFirstDelivery(t *testing.T) {
 	healthy := flow{arrive: 10, finish: 10, members: 1, logStart: 2000}
 	away := healthy.log(func(second int64) bool { return second/100 == 1 })
 	checkAnswers(t, read(t, New(ledger.Options{Since: Time(150)}), away.Lines()).Snapshot(healthy.brokers()),
-		"finding ok ok unseen", "1,000 records of orders were deleted")
+		"finding ok ok unseen", `1,000 records in topic "orders" were deleted`)
 	checkAnswers(t, read(t, New(ledger.Options{Since: Time(150)}), away.Lines()).Snapshot(ledger.ExternalFacts{}),
-		"finding ok not_checked unseen", "passed 1,000 records")
+		"finding ok not_checked unseen", "moved past 1,000 records")
 
 	onlyAfter := healthy.log(func(second int64) bool { return second < 200 })
 	checkAnswers(t, read(t, New(ledger.Options{}), onlyAfter.Lines()).Snapshot(healthy.brokers()), "not_checked ok ok",

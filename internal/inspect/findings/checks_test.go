@@ -164,8 +164,8 @@ func TestWaitingDependsOnTheDeliveryLimit(t *testing.T) {
 	a.Deliver(2, 0, 9, 2).Ack(3, "release")
 	r := read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.ExternalFacts{})
 	if row := r.Topics[0]; row.Checks[Accounted] != NotChecked ||
-		!strings.Contains(row.Reasons[Accounted], "10 wait only if") {
-		t.Errorf("topic: got %+v, want accounted not_checked with \"10 wait only if\"", row)
+		!strings.Contains(row.Reasons[Accounted], "10 records are waiting only if") {
+		t.Errorf(`topic: got %+v, want accounted not_checked with "10 records are waiting only if"`, row)
 	}
 }
 
@@ -203,7 +203,7 @@ func TestKeepsUp(t *testing.T) {
 			flow{arrive: 20, finish: 10, members: 2},
 			"ok ok finding behind",
 			"not_checked not_checked finding behind",
-			"20 per second against 10",
+			"20 records/s arrive, and 10",
 		},
 		"a standing lag": {
 			flow{arrive: 10, finish: 10, backlog: 9000, members: 2},
@@ -254,7 +254,7 @@ func TestHotPartitionHasItsShareOfArrivals(t *testing.T) {
 	t.Parallel()
 	hot := flow{arrive: 20, finish: 10, members: 1}
 	for otherArrives, text := range map[int64]string{
-		1:  "and 95 % of the last minute",
+		1:  "and received 95 % of the last minute",
 		20: "and 50 % of the last minute",
 	} {
 		outside := hot.brokers()
@@ -277,7 +277,7 @@ func TestNeglectedPartition(t *testing.T) {
 		s.Groups["billing"].Partitions = append(s.Groups["billing"].Partitions, stalled)
 	}
 	checkAnswers(t, read(t, New(ledger.Options{}), draining.log(nil).Lines()).Snapshot(outside), "ok ok finding behind",
-		"Partition 1 of orders")
+		`from partition 1 of topic "orders"`)
 }
 
 func TestHoles(t *testing.T) {
@@ -297,7 +297,7 @@ func TestHoles(t *testing.T) {
 		want, text string
 	}{
 		"files": {middle, ledger.Options{}, ledger.ExternalFacts{}, "finding ok not_checked unseen",
-			"passed 100 records"},
+			"moved past 100 records"},
 		"one proxy": {middle, ledger.Options{}, ledger.ExternalFacts{OneProxy: true},
 			"not_checked ok not_checked", "This proxy's log has no delivery of 100 offsets"},
 		"before the period": {middle, ledger.Options{Since: Time(200)}, ledger.ExternalFacts{},
@@ -308,13 +308,13 @@ func TestHoles(t *testing.T) {
 		"no proxy": {middle, ledger.Options{}, healthy.brokers(), "finding ok ok unseen", `"direct\x1b"`},
 		"retention": {middle, ledger.Options{}, with(func(f *flow) {
 			f.logStart = 2000
-		}), "finding ok ok unseen", "100 records of orders were deleted"},
+		}), "finding ok ok unseen", `100 records in topic "orders" were deleted`},
 		"compaction": {middle, ledger.Options{}, with(func(f *flow) {
 			f.topic = sharelag.Config{sharelag.CleanupPolicy: "compact"}
 		}), "not_checked ok ok", "compacted"},
 		"the last proxy is gone": {func(s int64) bool {
 			return s >= 200
-		}, ledger.Options{}, healthy.brokers(), "finding ok ok unseen", "passed 1,000 records"},
+		}, ledger.Options{}, healthy.brokers(), "finding ok ok unseen", "moved past 1,000 records"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			checkAnswers(t, read(t, New(c.options), healthy.log(c.skip).Lines()).Snapshot(c.outside), c.want, c.text)
@@ -376,13 +376,13 @@ func TestAnswersFromTheLog(t *testing.T) {
 			steady(w, a, 0, 100)
 			b.Partition = 2
 			steady(w, b, 0, 100)
-		}, want: "ok not_checked not_checked", text: "of partition 0 are rejected"},
+		}, want: "ok not_checked not_checked", text: "in partition 0 are rejected"},
 		"one takes nearly all": {write: func(w *traffic, a, b Consumer) {
 			for at := 0.0; at < 100; at += 10 {
 				w.deliver(a, at, 400).Ack(at+8, "accept")
 				w.deliver(b, at, 10).Ack(at+0.2, "accept")
 			}
-		}, want: "ok finding not_checked outlier pod-a/worker", text: "its peers 10 for"},
+		}, want: "ok finding not_checked outlier pod-a/worker", text: "400 records (peers: 10)"},
 		"a broker restarts before the period": {write: func(w *traffic, a, b Consumer) {
 			w.deliver(a, 0, 5).Lapse(1, "broker_closed")
 			b.Deliver(9, 0, 4, 1).Ack(10, "accept")

@@ -1,7 +1,6 @@
 package findings
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 
@@ -121,8 +120,7 @@ func describeUnloggedMembers(v *ledger.View, t *ledger.Topic, g *sharelag.Group)
 	var names []string
 	for _, m := range g.Members {
 		if !logged[m.ID] && len(m.Assigned[t.Name]) > 0 {
-			names = append(names, english.Named("client", m.ClientID)+" at "+bareName(cmp.Or(m.Host,
-				"an omitted address")))
+			names = append(names, english.Named("client", m.ClientID)+describeHost(m.Host))
 		}
 	}
 
@@ -133,4 +131,11 @@ func describeUnloggedMembers(v *ledger.View, t *ledger.Topic, g *sharelag.Group)
 	slices.Sort(names)
 	return []string{fmt.Sprintf("The brokers list %s without a delivery in these logs: %s.",
 		english.GroupedCount(int64(len(names)), "member"), joinFirstFew(names))}
+}
+
+func describeHost(host string) string {
+	if host == "" {
+		return " (address omitted)"
+	}
+	return " at " + bareName(host)
 }

@@ -59,7 +59,7 @@ var known = map[string]struct {
 	"another record refutes the limit": {func(a, b *logtest.Consumer) {
 		releases(a, 5)
 		b.Deliver(7, 9, 9, 6)
-	}, "released, will be delivered again", "", "last delivery"},
+	}, "released, will be delivered again", "", "last allowed delivery"},
 	"another group does not": {func(a, b *logtest.Consumer) {
 		releases(a, 5)
 		b.Group = "h"
@@ -77,7 +77,7 @@ var known = map[string]struct {
 		old, repeated := a.Deliver(5, 0, 0, 5), a.Deliver(12, 0, 0, 5)
 		old.Lapse(19, "lock_timeout")
 		repeated.Ack(19.5, "accept", logtest.Accepted)
-	}, "accepted", "accepted it after 7.5 s of 12 s", "last delivery"},
+	}, "accepted", "accepted it after 7.5 s (lock: 12 s)", "last allowed delivery"},
 	"the old leader refuses": {func(a, _ *logtest.Consumer) {
 		d := a.Deliver(5, 0, 0, 4)
 		d.Ack(6, "accept", logtest.NotLeader)
@@ -122,7 +122,7 @@ var known = map[string]struct {
 	"a marker that nobody acknowledges": {func(a, _ *logtest.Consumer) {
 		a.Line("share.acquire", 1, `"lease":{"ranges":[{"first":0,"last":1,"count":4}],"markers":[0]}`)
 		a.Deliver(20, 0, 1, 5).Lapse(34, "lock_timeout")
-	}, "there is no record at this offset", "", "last delivery"},
+	}, "there is no record at this offset", "", "last allowed delivery"},
 	"a gap over a record": {func(a, _ *logtest.Consumer) {
 		a.Deliver(1, 0, 0, 1).Ack(2, "gap", logtest.Accepted, `"anomalies":["gap_over_delivered"]`)
 	}, "archived by the broker at the delivery limit", "Lost", ""},
@@ -130,12 +130,12 @@ var known = map[string]struct {
 		a.Skew = 2
 		releases(a, 1)
 		b.Deliver(1.6, 0, 0, 2).Ack(1.7, "reject", logtest.Accepted)
-	}, "rejected", "to a and b", "clocks"},
+	}, "rejected", `to clients "a" and "b"`, "clocks"},
 	"a clock is an hour ahead": {func(a, b *logtest.Consumer) {
 		a.Skew = 3600
 		releases(a, 1)
 		b.Deliver(2, 0, 0, 2).Ack(3, "accept", logtest.Accepted)
-	}, "accepted", "proxies a and b", ""},
+	}, "accepted", `proxies "a" and "b"`, ""},
 	"a clock is set back": {func(a, _ *logtest.Consumer) {
 		releases(a, 1)
 		a.Skew = -60

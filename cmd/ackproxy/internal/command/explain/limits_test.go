@@ -32,11 +32,11 @@ func TestExplainBeginsWithAPause(t *testing.T) {
 		"not delivered yet": {"orders/0/300", logtest.PauseByRule, nil, pauseInForce,
 			"ackproxy has paused the deliveries"},
 		"waits for redelivery": {"orders/0/0", logtest.PauseByRule, nil, pauseInForce, "released"},
-		"settled before":       {"orders/0/1", logtest.PauseByRule, nil, "orders/0/1 in group g", "accepted"},
-		"a rate": {"orders/0/300", logtest.RateByRule, nil, "Rule go-slowly has limited group g",
+		"settled before":       {"orders/0/1", logtest.PauseByRule, nil, `orders/0/1 in group "g"`, "accepted"},
+		"a rate": {"orders/0/300", logtest.RateByRule, nil, `Rule "go-slowly" has limited group "g"`,
 			"has not reached this offset"},
 		"a dry run": {"orders/0/300", logtest.PauseByRule + `,"dry_run":true`, nil,
-			`Rule "database-down", in a dry run,`, "blocked offset"},
+			`Rule "database-down", in a dry run,`, "blocks the partition"},
 		"its proxy has crashed": {"orders/0/0", logtest.PauseByRule, func(l logtest.ReportedLimit) {
 			l.Crash(201)
 		}, `Rule "database-down" paused`, "may still be doing so"},

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
+	"github.com/ackproxy/ackproxy/internal/util/english"
 )
 
 // producerClockSkew is how much newer than its own delivery a record may seem.
@@ -28,7 +29,7 @@ func (e *explainer) warnIfNewerThanLastDelivery(ctx context.Context, a *explanat
 		if s.Record.TopicID == e.source.id && writtenAt.After(deliveredBy.Add(producerClockSkew)) {
 			e.warnOnce(fmt.Sprintf("%s is newer than its last delivery to group %s: unless a clock is wrong, "+
 				"that history belongs to an earlier record (an unclean leader election can reuse offsets)",
-				term.Visible(a.Record.String()), term.Visible(s.Record.Group)))
+				term.Visible(a.Record.String()), english.Quote(s.Record.Group)))
 		}
 	}
 }

@@ -7,8 +7,8 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
+	"github.com/ackproxy/ackproxy/internal/util/english"
 )
 
 // explainUndeliveredGroups says for each group without a story why it has none, as far as the log or the brokers can
@@ -98,7 +98,7 @@ func (e *explainer) addUndelivered(ctx context.Context, a *explanation, u *story
 		// Most likely the record is just older than the log.
 		if a.err != nil {
 			sentence := fmt.Sprintf("The deliveries to group %s begin with offset %d.",
-				term.Visible(u.Record.Group), u.Progress.Lowest.Offset)
+				english.Quote(u.Record.Group), u.Progress.Lowest.Offset)
 			a.err = fmt.Errorf("%w %s", a.err, sentence)
 		}
 		return nil

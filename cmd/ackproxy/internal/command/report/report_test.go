@@ -71,27 +71,27 @@ func parse(t *testing.T, r clitest.Result) (d struct {
 
 func TestHealthy(t *testing.T) {
 	clitest.UTC(t)
-	const want = `No finding in 1,000 deliveries through 2 proxies, 2026-01-15 09:00:00 to 09:09:54 UTC. Not checked: keeps up.
+	const want = `No findings in 1,000 deliveries (2 proxies), 2026-01-15 09:00:00 to 09:09:54 UTC. Not checked: Backlog.
 Lag: not known. New dead letters: 0.
 
-group billing, topic orders
-  accounted  ok           1,000 offsets: 1,000 accepted.
-  succeeds   ok           100 % of 1,000 deliveries accepted, in a median of 250 ms. No pod, partition or
-                          period has far more failures or far longer holds.
-  keeps up   not checked  This needs the brokers: add --upstream HOST:PORT.
+Group "billing", topic "orders"
+  Accounting  OK           1,000 offsets: 1,000 accepted.
+  Processing  OK           100 % of 1,000 deliveries accepted; median hold time 250 ms. No consumer, partition
+                           or period stands out with failures or long hold times.
+  Backlog     Not checked  Lag is unknown. To query the brokers, add --upstream HOST:PORT.
 
 Deliveries by topic
-group    topic   delivered  accepted  released  rejected  refused  held
-billing  orders      1,000     1,000         0         0        0     0
+group    topic   delivered  accepted  released  rejected  ack refused  in flight
+billing  orders      1,000     1,000         0         0            0          0
 
-Hold times, and the delivery at which records were accepted
-group    topic   lock  median     p99  longest  expired  late    1st  2nd  3rd  later
-billing  orders  10 s  250 ms  250 ms   250 ms        0     0  1,000    0    0      0
+Hold times (from delivery to acknowledgement), and records accepted on their 1st, 2nd, 3rd or a later delivery
+group    topic   lock  median     p99  longest  lock expired  late ack    1st  2nd  3rd  later
+billing  orders  10 s  250 ms  250 ms   250 ms             0         0  1,000    0    0      0
 
-Deliveries by pod
-group    proxy  client  delivered  accepted  released  rejected  refused  expired  median     p99
-billing  pod-a  worker        500       500         0         0        0        0  250 ms  250 ms
-billing  pod-b  worker        500       500         0         0        0        0  250 ms  250 ms
+Deliveries by proxy and client
+group    proxy  client  delivered  accepted  released  rejected  ack refused  lock expired  median hold  p99 hold
+billing  pod-a  worker        500       500         0         0            0             0       250 ms    250 ms
+billing  pod-b  worker        500       500         0         0            0             0       250 ms    250 ms
 `
 	if r := clitest.RunWithStdin(healthy().String(), "report"); r != (clitest.Result{Out: want}) {
 		t.Errorf("report: got status %d\n%s%s\nwant\n%s", r.Status, r.Out, r.Err, want)

@@ -260,7 +260,7 @@ func TestOlderReleasesAndMistakes(t *testing.T) {
 		return server.URL
 	}
 
-	const unknown = `old +0\.7\.0 +no end logged .*( +unknown){4}\n`
+	const unknown = `old +0\.7\.0 +no shutdown logged .*( +unknown){4}\n`
 	for _, c := range []struct {
 		stdin  string
 		args   []string

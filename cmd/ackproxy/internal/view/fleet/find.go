@@ -132,7 +132,7 @@ func (s *Search) Stories() (stories []*story.Story, err error) {
 			render.ErrNothingKnown, term.Visible(s.Findings.Record.String()), term.Visible(s.Found.Offline))
 	}
 	if silent := s.SilentProxyGaps(); err != nil && len(silent) > 0 {
-		err = fmt.Errorf("%w The last events of proxies that have fallen silent are missing: %s",
+		err = fmt.Errorf("%w The last events of proxies that have stopped logging are missing: %s",
 			err, formatSilentProxies(silent))
 	}
 
