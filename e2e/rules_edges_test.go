@@ -169,7 +169,8 @@ func skipInPause(t *testing.T, c *kafka.Cluster) {
 		if answer == findings.OK || alone == findings.OK {
 			t.Fatalf("accounted is %s with the brokers, and %s without; want no ok for a group that has skipped records: %s", answer, alone, reason)
 		}
-		if !strings.Contains(reason, "begun behind 10 offsets in "+r.topic+":1,") || !strings.Contains(reason, "arrived in "+r.topic+":2,") {
+		if !strings.Contains(reason, "started after 10 undelivered offsets in "+r.topic+":1,") ||
+			!strings.Contains(reason, "arrived in "+r.topic+":2,") {
 			a.Errorf("the reason does not name the two partitions: %s", reason)
 		}
 	})

@@ -191,7 +191,7 @@ func TestKeepsUp(t *testing.T) {
 			flow{arrive: 10, finish: 10, members: 2},
 			"ok ok ok",
 			"not_checked not_checked ok",
-			"None of the waiting",
+			"No record has been waiting",
 		},
 		"a nightly batch": {
 			flow{arrive: 1, finish: 10, backlog: 9000, members: 2},

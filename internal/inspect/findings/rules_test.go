@@ -482,7 +482,7 @@ func TestMissingFile(t *testing.T) {
 	lines := l.Lines()
 	lines = append(lines[:10:10], lines[20:]...)
 	r := read(t, New(ledger.Options{}), lines).Snapshot(ledger.ExternalFacts{})
-	if brief(r) != "unseen; log_incomplete pod-a" || !strings.Contains(r.Findings[1].Text, "10 lines") {
+	if brief(r) != "unseen; log_incomplete pod-a" || !strings.Contains(r.Findings[1].Text, "10 events") {
 		t.Errorf("findings: got %+v, want unseen, and log_incomplete for 10 lines of pod-a", r.Findings)
 	}
 	if r := read(t, New(ledger.Options{Since: Time(80)}), lines).Snapshot(ledger.ExternalFacts{}); len(r.Findings) > 0 {

@@ -81,7 +81,7 @@ func TestCommandForTheBlockingRecord(t *testing.T) {
 	blockAt7(p, 2006, 60)
 	r := clitest.RunWithStdin("", "explain", "orders/0/3000", clitest.ConfigFile(t, strings.Join(p.Written(), "")))
 	commands := clitest.Suggested(t, r.Out)
-	if r.Status != 1 || len(commands) != 1 || !strings.Contains(r.Out, "waits behind a blocked offset") {
+	if r.Status != 1 || len(commands) != 1 || !strings.Contains(r.Out, "waiting behind a record that blocks") {
 		t.Fatalf("got %+v, want status 1, a blocked offset and one command", r)
 	}
 	if r := clitest.RunWithStdin("", commands[0]...); !strings.HasPrefix(r.Out,
