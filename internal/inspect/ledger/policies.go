@@ -177,6 +177,7 @@ func (l *Ledger) recordPolicyActions(e *story.Event, m *Member, t *Topic) {
 		l.getOrAddGroupTimeline(m.Group).Add(timeline.Key{
 			Measure: timeline.Policy,
 			Detail:  strings.Join(words, " "),
+			Rule:    story.RuleOf(action),
 			Of:      m.Subject,
 		}, at, records)
 
@@ -202,6 +203,7 @@ func (l *Ledger) countRuleDelays(action *event.Action, m *Member, t *Topic, at m
 		l.getOrAddGroupTimeline(m.Group).Add(timeline.Key{
 			Measure: timeline.Policy,
 			Detail:  action.Name + " " + rule + " delay",
+			Rule:    rule,
 			Of:      m.Subject,
 		}, at, records)
 		if t != nil {

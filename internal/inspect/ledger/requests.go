@@ -123,7 +123,7 @@ func (l *Ledger) applyRequestsEvent(e *story.Event, s *Stream) {
 		groupActivity.longestEmptyFetch = max(groupActivity.longestEmptyFetch, longest)
 		groupActivity.Add(timeline.Key{
 			Measure: timeline.LongestResponse,
-			Detail:  "empty fetch",
+			Detail:  timeline.EmptyFetch,
 			Of:      key.Of,
 		}, at, int64(longest))
 	}

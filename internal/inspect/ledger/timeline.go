@@ -140,9 +140,9 @@ func (l *Ledger) addResponseTimeToTimeline(e *story.Event, p *Partition) {
 	}, max(micros.FromTime(*end).Sub(at), 0)
 	switch {
 	case len(e.Policy) > 0:
-		key.Detail = "with policies"
+		key.Detail = timeline.WithPolicies
 	case e.Request.Carrier == "share_fetch":
-		key.Detail = "with a fetch"
+		key.Detail = timeline.WithFetch
 	}
 	p.timelineRecorder().Observe(key, at, took, 1)
 }

@@ -6,7 +6,6 @@ import (
 	"maps"
 	"math"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/ackproxy/ackproxy/internal/util/micros"
@@ -34,6 +33,7 @@ type Row struct {
 	events     int64
 	subjects   []Subject
 	topicName  string // for a row by partition
+	rule       string // for Policy
 	shortLabel string // Label without the name of the proxy, if the client id is in it
 }
 
@@ -64,6 +64,7 @@ func (r *Recorder) Series(topics map[string]string) *Series {
 			shortLabel: label(of, false),
 			topicName:  topics[of.Topic],
 			measure:    k.Measure,
+			rule:       k.Rule,
 			subjects:   []Subject{of},
 		}
 
@@ -194,11 +195,11 @@ func (s *Series) Total(m *Measure, detail string) []*int64 {
 	return combineByColumn(rows, sumOf).Values
 }
 
-// ColumnsWith returns the columns with a value in the rows of a measure whose detail begins with a text.
-func (s *Series) ColumnsWith(m *Measure, prefix string) (columns []time.Time) {
+// ColumnsWithRule returns the columns in which a rule was applied to acknowledgements.
+func (s *Series) ColumnsWithRule(rule string) (columns []time.Time) {
 	for i, start := range s.Columns {
 		if slices.ContainsFunc(s.Rows, func(r Row) bool {
-			return r.measure == m && r.Values[i] != nil && strings.HasPrefix(r.Detail, prefix)
+			return r.rule == rule && r.Values[i] != nil
 		}) {
 			columns = append(columns, start)
 		}

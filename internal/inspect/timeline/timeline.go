@@ -99,6 +99,7 @@ var Group = unique.Make(Subject{})
 type Key struct {
 	Measure *Measure
 	Detail  string // such as the name of an error
+	Rule    string // for Policy: the rule that Detail names, if any
 	Of      Handle
 }
 
@@ -236,6 +237,7 @@ func (r *Recorder) getOrAddCell(k Key, at micros.Time) *cell {
 		}
 		if r.rows[k] == nil && r.budget.used >= rowLimit+detailReserve {
 			k.Detail = "(others)"
+			k.Rule = ""
 		}
 		found = r.rows[k]
 	}
@@ -243,6 +245,7 @@ func (r *Recorder) getOrAddCell(k Key, at micros.Time) *cell {
 	if found == nil {
 		found = new(row)
 		k.Detail = strings.Clone(k.Detail)
+		k.Rule = strings.Clone(k.Rule)
 		r.rows[k] = found
 		if r.budget != nil {
 			r.budget.used += k.Measure.memoryCost()

@@ -75,7 +75,7 @@ func ruleBands(s *timeline.Series, r *findings.Report, group string) (bands []ba
 
 			rules = append(rules, count.Rule)
 			label := english.Named("Rule", count.Rule) + " applied"
-			for _, start := range s.ColumnsWith(timeline.Policy, count.Policy+" "+count.Rule+" ") {
+			for _, start := range s.ColumnsWithRule(count.Rule) {
 				from := start.UnixMilli()
 				if last := len(bands) - 1; last >= 0 && bands[last].Label == label && bands[last].To == from {
 					bands[last].To += s.StepMs
