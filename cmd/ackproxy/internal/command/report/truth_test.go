@@ -2,6 +2,7 @@ package report
 
 import (
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -26,5 +27,16 @@ func TestSlowerMemberIsNamed(t *testing.T) {
 	d, _ = parse(t, reportOnRecordedLog("healthy-file-in-use"))
 	if notes := strings.Join(d.Notes, "\n"); strings.Contains(notes, "Hold time") {
 		t.Errorf("got the notes\n%s\nwant none about hold times in a healthy log", notes)
+	}
+}
+
+// Partition 0 has another leader, and went on. The opposite is in TestOutageOfOneSidecarIsNoPauseOfTheQueue of package
+// findings.
+func TestOutageNamesThePartitionThatStopped(t *testing.T) {
+	t.Parallel()
+	d, _ := parse(t, reportOnRecordedLog("restart-in-outage"))
+	const want = `Deliveries from partition 1 of topic "orders" stopped for 3 min 6 s.`
+	if got := d.Findings[0].Evidence; !slices.Equal(got, []string{want}) {
+		t.Errorf("got the evidence %q, want %q", got, want)
 	}
 }
