@@ -117,7 +117,10 @@ func newLostOrRepeatedFinding(
 	}
 
 	f.Records = all.Records
-	f.span = spanOfEvents(v, t, all.Since, all.Latest.At, all.Ranges)
+	// Only the first repeat of each record is counted, so only those tell when the next one is overdue.
+	countedFor := all.Latest.At.Sub(all.Since)
+	f.span = spanOfEvents(v, t, all.Until.Add(-countedFor), all.Until, all.Ranges)
+	f.span.From = all.Since
 	f.Proxy = soleElementOrEmpty(proxies)
 	f.ClientID = soleElementOrEmpty(clientIDs)
 

@@ -20,8 +20,10 @@ type Total struct {
 	Records, Ranges int64
 	Since           micros.Time
 	Latest          recordExample
-	Partition       *Partition // nil if there are several
-	AssumedLimit    int
+	// Until is like Latest.At, but includes the further repeats of a record.
+	Until        micros.Time
+	Partition    *Partition // nil if there are several
+	AssumedLimit int
 }
 
 // Add adds another total.
@@ -33,7 +35,9 @@ func (t *Total) Add(o *Total) {
 
 	t.Records += o.Records
 	t.Ranges += o.Ranges
+
 	t.Since = min(t.Since, o.Since)
+	t.Until = max(t.Until, o.Until)
 	t.AssumedLimit = max(t.AssumedLimit, o.AssumedLimit)
 
 	if t.Partition != o.Partition {
@@ -73,7 +77,9 @@ func (l *ledgerState) addOutcomesToTotals(totals map[totalKey]*Total, classifica
 		AddTotal(totals, key, &Total{
 			Records: item.last - item.first + 1,
 			Ranges:  newRanges,
-			Since:   item.at,
+
+			Since: item.at,
+			Until: max(item.at, item.lastRepeatAt),
 			Latest: recordExample{
 				Partition: item.partition,
 				Offset:    item.first,

@@ -5,8 +5,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/clitest"
+	"github.com/ackproxy/ackproxy/internal/inspect/findings"
+	"github.com/ackproxy/ackproxy/internal/testkit/logtest"
 )
 
 // This file checks that the sentences about recorded logs are true.
@@ -38,5 +41,24 @@ func TestOutageNamesThePartitionThatStopped(t *testing.T) {
 	const want = `Deliveries from partition 1 of topic "orders" stopped for 3 min 6 s.`
 	if got := d.Findings[0].Evidence; !slices.Equal(got, []string{want}) {
 		t.Errorf("got the evidence %q, want %q", got, want)
+	}
+}
+
+func TestRepeatedEndsWithTheLastRedelivery(t *testing.T) {
+	t.Parallel()
+	for deliveries, wantEnd := range map[int]float64{2: 11, 4: 51} {
+		var l logtest.Log
+		member := l.Member("pod-a")
+		for count := 1; count < deliveries; count++ {
+			member.Deliver(float64(20*count-19), 0, 9, count).Expire()
+		}
+		member.Deliver(float64(20*deliveries-19), 0, 9, deliveries).Ack(float64(20*deliveries-18), "accept")
+		member.Deliver(900, 10, 19, 1).Ack(901, "accept")
+
+		d, _ := parse(t, clitest.RunWithStdin(l.String(), "report", "-o", "json"))
+		f := d.Findings[len(d.Findings)-1]
+		if f.Kind != findings.Repeated || f.Records != 10 || f.Until.Sub(logtest.Time(wantEnd)).Abs() > time.Second {
+			t.Errorf("%d deliveries: got %+v, want 10 repeated records until %v", deliveries, f, logtest.Time(wantEnd))
+		}
 	}
 }
