@@ -21,6 +21,7 @@ type Cell struct {
 	ThrottleTime micros.Duration // records that came with a delay of a quota, and the sum of the delays
 	Spooled      int64           // dead letters; only in the total of a topic
 	Samples      [FaultKinds]Sample
+	Examples     [FaultKinds]recordExample // the latest record with each fault
 	Distinct     distinctCounts
 	extent       deliveredOffsets
 }
@@ -41,6 +42,7 @@ func (c *Cell) Add(o *Cell) {
 
 	for f := range c.Samples {
 		c.Samples[f].Add(&o.Samples[f])
+		c.keepLatestExample(Fault(f), o.Examples[f])
 	}
 }
 
@@ -63,7 +65,6 @@ type Series struct {
 	Topic     *Topic
 	Partition *Partition
 	Cells     []Cell
-	Examples  [FaultKinds]recordExample // the latest record with each fault
 }
 
 type recordExample struct {
@@ -75,9 +76,9 @@ type recordExample struct {
 // Sum adds up all intervals.
 func (s *Series) Sum() Cell { return SumCells(s.Cells) }
 
-func (s *Series) keepLatestExample(fault Fault, e recordExample) {
-	if e.At > s.Examples[fault].At {
-		s.Examples[fault] = e
+func (c *Cell) keepLatestExample(fault Fault, e recordExample) {
+	if e.At > c.Examples[fault].At {
+		c.Examples[fault] = e
 	}
 }
 

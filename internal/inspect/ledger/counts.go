@@ -257,7 +257,7 @@ func (l *Ledger) addFaults(b *Batch, delivery *deliveryRange, fault Fault, recor
 		}
 
 		if records > 0 {
-			b.Member.getOrAddSeries(delivery.partition).keepLatestExample(fault, recordExample{
+			c.keepLatestExample(fault, recordExample{
 				Partition: delivery.partition,
 				Offset:    delivery.first,
 				At:        b.Acquired,
@@ -289,13 +289,11 @@ func (l *Ledger) countProcessingTime(b *Batch, delivery *deliveryRange, at micro
 		s.Pace.add(&b.pace, -1)
 		s.Records += delivery.size()
 		s.Pace.add(&now, 1)
+		c.keepLatestExample(Slowness, recordExample{Partition: delivery.partition, Offset: delivery.first,
+			At: b.Acquired})
 	})
 
 	b.acceptedRecords += delivery.size()
 	b.pace = now
-	b.Member.getOrAddSeries(b.pacePartition).keepLatestExample(Slowness, recordExample{
-		Partition: delivery.partition,
-		Offset:    delivery.first,
-		At:        b.Acquired,
-	})
+
 }

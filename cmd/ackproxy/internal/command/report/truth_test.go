@@ -1,6 +1,7 @@
 package report
 
 import (
+	"encoding/json"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -14,8 +15,10 @@ import (
 
 // This file checks that the sentences about recorded logs are true.
 
+func recordedLog(name string) string { return filepath.Join("testdata", "verdicts", name+".jsonl.zst") }
+
 func reportOnRecordedLog(name string) clitest.Result {
-	return clitest.RunWithStdin("", "report", "-o", "json", filepath.Join("testdata", "verdicts", name+".jsonl.zst"))
+	return clitest.RunWithStdin("", "report", "-o", "json", recordedLog(name))
 }
 
 // The log has one pod, whose consumer has restarted.
@@ -60,5 +63,39 @@ func TestRepeatedEndsWithTheLastRedelivery(t *testing.T) {
 		if f.Kind != findings.Repeated || f.Records != 10 || f.Until.Sub(logtest.Time(wantEnd)).Abs() > time.Second {
 			t.Errorf("%d deliveries: got %+v, want 10 repeated records until %v", deliveries, f, logtest.Time(wantEnd))
 		}
+	}
+}
+
+// The same pod is an outlier twice. The first finding has ended, and the second goes on.
+func TestExampleLiesWithinItsFinding(t *testing.T) {
+	t.Parallel()
+	const log = "thread-hangs-after-pod"
+	d, _ := parse(t, reportOnRecordedLog(log))
+	var ongoing []bool
+	for _, f := range d.Findings {
+		if f.Kind != findings.Outlier {
+			continue
+		}
+		if f.Example == nil {
+			t.Fatalf("got no example in %+v", f)
+		}
+		ongoing = append(ongoing, f.Ongoing)
+
+		var history struct {
+			Events []struct{ Time struct{ Event time.Time } }
+		}
+		out := clitest.RunWithStdin("", "explain", f.Example.String(), "-o", "json", recordedLog(log)).Out
+		if err := json.Unmarshal([]byte(out), &history); err != nil {
+			t.Fatal(err)
+		}
+
+		delivered := history.Events[0].Time.Event
+		if delivered.Before(f.Since.Add(-time.Second)) || (!f.Ongoing && delivered.After(f.Until)) {
+			t.Errorf("the example %s is from %v, want one from %v to %v", f.Example, delivered, f.Since, f.Until)
+		}
+	}
+
+	if !slices.Contains(ongoing, true) || !slices.Contains(ongoing, false) {
+		t.Errorf("the outliers are ongoing: %v, want one that is and one that is not", ongoing)
 	}
 }
