@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -19,6 +21,7 @@ import (
 	"github.com/ackproxy/ackproxy/e2e/kafka"
 	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/internal/testkit/testenv"
+	"github.com/ackproxy/ackproxy/internal/util/english"
 )
 
 var screenshots = flag.String("screenshots", "", "save pictures of the page in this `DIRECTORY`")
@@ -83,6 +86,32 @@ func TestLongNames(t *testing.T) {
 			if err := os.WriteFile(filepath.Join(*screenshots, fmt.Sprint(width, ".png")), eval(t, ctx, chromedp.FullScreenshot(100)), 0o644); err != nil {
 				t.Error(err)
 			}
+		}
+	}
+}
+
+// A client id with quotes, markup and control characters is one piece of text in each sentence.
+func TestNamesStayText(t *testing.T) {
+	testenv.Needs(t, "Chromium")
+	const markup, control = `a" <img src=x onerror="document.title='run'"> \`, "b\x1b[2J\u202e\n<b>"
+	for client, want := range map[string]string{markup: markup, control: `b\x1b[2J\u202e\n<b>`} {
+		g := holdRecords(t, "orders", "<i>group</i>", []string{client})
+		ctx := browser(t, "http://"+g.Admin+"/")
+		until[bool](t, ctx, `!!document.querySelector('#story .next code.name')`)
+		if eval(t, ctx, chromedp.Evaluate[bool](
+			`!!document.querySelector('main img, #group-title i') || document.title === 'run'`)) {
+			t.Errorf("the client id %q, or the group's name, has become markup", client)
+		}
+
+		script := fmt.Sprintf(`import('/prose.js').then(({ prose }) => {
+			const node = document.createElement('p');
+			node.append(...prose(%s));
+			return [...node.childNodes].map(part => part.nodeName + ' ' + part.textContent + ' ' +
+				(part.childElementCount ?? 0));
+		})`, strconv.Quote("Client "+english.Quote(client)+" is slow."))
+		got := eval(t, ctx, chromedp.Evaluate[[]string](script, chromedp.EvalAwaitPromise))
+		if !slices.Equal(got, []string{"#text Client  0", "CODE " + want + " 0", "#text  is slow. 0"}) {
+			t.Errorf("the sentence has the parts %q, want the client id %q as the text of one code element", got, want)
 		}
 	}
 }

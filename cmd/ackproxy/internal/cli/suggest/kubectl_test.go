@@ -18,3 +18,13 @@ func TestMentionedCommandsRunInTheRightPlace(t *testing.T) {
 		}
 	}
 }
+
+func TestNamesInASentenceAreNoCommands(t *testing.T) {
+	UseKubectl(Kubectl{})
+	t.Cleanup(func() { kubectl = nil })
+
+	got := InSentence(`Client "run ackproxy report \" now" is slow. Run ackproxy report.`)
+	if want := `Client "run ackproxy report \" now" is slow. Run kubectl ackproxy report.`; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/internal/inspect/source"
 	"github.com/ackproxy/ackproxy/internal/testkit/logtest"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
 func after(seconds float64) time.Time {
@@ -170,5 +171,25 @@ func TestMemberLeavesInAnyOrderOfLines(t *testing.T) {
 	feedLines(t, m, p.Written()...)
 	if got := clientsOf(m.cachedOverview(after(6)).filterGroups("")); len(got) > 0 {
 		t.Errorf("listed clients: got %q, want none", got)
+	}
+}
+
+func TestRemovedMemberIsMarked(t *testing.T) {
+	var l logtest.Log
+	bad, good := l.Member("pod-a"), l.Member("pod-b")
+	bad.Deliver(1, 0, 0, 1).Ack(2, "accept")
+	good.Deliver(1, 1, 1, 1).Ack(2, "accept")
+	bad.Limited(3, 10, event.ReasonRule, `"rule":"bad-pod","pause":true,"leave":true,"all_members":true`)
+
+	f := feedOf(t, l.Lines()...)
+	f.cachedReport(after(11), &Config{})
+	group := f.model.cachedOverview(after(11)).groups[0]
+	if group.Members != 2 || group.Removed != 1 {
+		t.Fatalf("got %+v, want two members, of which one is removed", group)
+	}
+	for _, m := range group.List {
+		if m.Removed != (m.ID == bad.ID) {
+			t.Errorf("got %+v, want only %s removed", m, bad.ID)
+		}
 	}
 }

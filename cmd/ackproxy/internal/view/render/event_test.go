@@ -36,3 +36,20 @@ func TestEventsOfAFleetNameTheirProxy(t *testing.T) {
 		t.Errorf("got error %v and output %q, want group and proxy at its end", err, out)
 	}
 }
+
+func TestProxyIsNamedOnceThereAreSeveral(t *testing.T) {
+	var out bytes.Buffer
+	w := NewEventWriter(&out, false)
+	for _, proxy := range []string{"pod-1", "pod-1", "a-pod-with-a-very-long-name", "pod-1"} {
+		pod := logtest.Sidecar(proxy)
+		pod.Deliver(1, 0, 0, 1)
+		if _, err := io.WriteString(w, pod.Written()[0]); err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	lines := strings.Split(out.String(), "\n")
+	if strings.Contains(lines[1], "proxy") || lines[3] != lines[0]+", proxy pod-1" {
+		t.Errorf("want the proxy from the third line on, and the same columns after a long name; got\n%s", &out)
+	}
+}
