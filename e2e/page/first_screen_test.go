@@ -58,7 +58,8 @@ func checkFirstScreen(t *testing.T, ctx context.Context, group, rules string, le
 // awaitGroup waits until the slowest panel, that of the record, shows a group.
 func awaitGroup(t *testing.T, ctx context.Context, group string) {
 	t.Helper()
-	until[bool](t, ctx, fmt.Sprintf(`document.querySelector('#story code')?.textContent.includes(%q)`, "--group "+group+" "))
+	until[bool](t, ctx, fmt.Sprintf(`document.querySelector('#story .command code')?.textContent.includes(%q)`,
+		"--group "+group+" "))
 }
 
 // resize waits for two frames, because the charts are redrawn only after the browser has reported their new size.
@@ -142,7 +143,7 @@ func TestTenGroupsInTrouble(t *testing.T) {
 	in.pause("payouts", "database-down")
 	in.awaitLogged(`"kind":"limited"`)
 	ctx := browser(t, in.address())
-	until[bool](t, ctx, `!!document.querySelector('#story code') && !!document.querySelector('#series-rows *')`)
+	until[bool](t, ctx, `!!document.querySelector('#story .command code') && !!document.querySelector('#series-rows *')`)
 
 	const rulesOfPayouts = "until the rule is removed. Details and how to remove it Rules for other groups:"
 	t.Run("first screen", func(t *testing.T) {
@@ -200,9 +201,9 @@ func TestTenGroupsInTrouble(t *testing.T) {
 		const all, noLag = `checks: { accounted: 'ok', succeeds: 'ok', keeps_up: 'ok' }, lag: 0`,
 			`checks: { accounted: 'ok', succeeds: 'ok', keeps_up: 'not_checked' }, reasons: { keeps_up: 'Add --upstream.' }`
 		for summary, want := range map[string]string{
-			all:                                   `^Nothing stands out\|$`,
-			all + `, begins_late: true, since: 1`: `^Nothing stands out since \d.*\|This page begins at \d.*ackproxy report`,
-			noLag + `, last_delivery: 99_000`:     `^No findings, but not all is known\|Add --upstream`,
+			all:                                   `^No findings\|$`,
+			all + `, begins_late: true, since: 1`: `^No findings since \d.*\|This page has data only since \d.*ackproxy report`,
+			noLag + `, last_delivery: 99_000`:     `^No findings, but some checks could not run\|Add --upstream`,
 			noLag + `, last_delivery: 1`:          `^No delivery since \d.*idle or stuck\|Add --upstream`,
 		} {
 			script := `import('/summary.js').then(m => m.titleWithoutNotes({` + summary + `}, 100_000) + '|' + m.notCovered({` + summary + `}, false))`
@@ -213,8 +214,8 @@ func TestTenGroupsInTrouble(t *testing.T) {
 	})
 	t.Run("a problem that has ended hides no ongoing problem", func(t *testing.T) {
 		for _, c := range []struct{ solved, also, want string }{
-			{"true", "['repeated']", "ended|earlier: a bad member"},
-			{"false", "['lost']", "ongoing|records are lost"},
+			{"true", "['repeated']", "ended|ended: outlier member"},
+			{"false", "['lost']", "ongoing|lost records"},
 		} {
 			script := fmt.Sprintf(`import('/groups.js').then(({ showGroups }) => {
 				showGroups({ total: 1, matching: 1, rows: [{ group: 'g', state: 'ongoing', limit: 'paused', solved: %s }] },
@@ -237,7 +238,7 @@ func TestTenGroupsInTrouble(t *testing.T) {
 				{ group: 'b', limit: 'capped', lost: true }] }, [], 'a');
 			return [...document.querySelectorAll('#notes [data-f=plain], #groups small span')].map(node => node.textContent).filter(Boolean).join();
 		})`
-		const want = "paused,records are lost,records are lost,capped,pause,loss,fails,slow"
+		const want = "paused,lost records,lost records,capped,pause,loss,fails,slow"
 		if got := eval(t, ctx, chromedp.Evaluate[string](script, chromedp.EvalAwaitPromise)); got != want {
 			t.Errorf("the groups and the notes are %q, want %q", got, want)
 		}
@@ -247,14 +248,16 @@ func TestTenGroupsInTrouble(t *testing.T) {
 		// The display is frozen, so no message replaces these values.
 		eval(t, ctx, chromedp.Evaluate[bool](`Promise.all([import('/summary.js'), import('/rules.js')]).then(([{ showSummary }, { showRules }]) => {
 			showSummary({ group: 'g', lag: 1200, topics_without_lag: 1, oldest_waiting_ms: 90_000, dead_letters: 3, incomplete: true }, { rows: [] });
-			showRules({ lists: [{ proxies: 'pod-a' }, { proxies: 'pod-b', omitted: 2 }], unknown: ['Not known for pod-c.'] }, []);
+			showRules({ lists: [{ where: 'proxy "pod-a"' }, { where: 'proxy "pod-b"', omitted: 2 }],
+				unknown: ['Not known for pod-c.'] }, []);
 			return true;
 		})`, chromedp.EvalAwaitPromise))
 		for selector, want := range map[string]string{
-			"#lag":          "Lag 1,200 not known for 1 topic; the oldest has waited at least 1 min 30 s",
+			"#lag":          "Lag 1,200 not known for 1 topic; the oldest record has waited at least 1 min 30 s",
 			"#dead-letters": "New dead letters at least 3",
-			"#rules": "Active rules Not known for pod-c. None on pod-a. On pod-b, for the groups that they match: " +
-				"The status has no room for the names of 2 more.",
+			"#rules": "Active rules Not known for pod-c. No rules on proxy pod-a. " +
+				"Rules on proxy pod-b (each applies only to the groups that it matches): " +
+				"Rules whose names the proxy did not report: 2.",
 		} {
 			if got := onFirstScreen(t, ctx, selector); got != want {
 				t.Errorf("%s says %q, want %q", selector, got, want)

@@ -155,7 +155,7 @@ func story(t *testing.T, ctx context.Context, program, address string) {
 	if len(said) < 3 {
 		t.Errorf("the page says too little: %q", said)
 	}
-	told := explain()
+	told := strings.ReplaceAll(explain(), `"`, "") // the page shows names as code instead
 	for _, s := range said {
 		if !strings.Contains(told, strings.Join(strings.Fields(s), " ")) {
 			t.Errorf("the page says %q, and explain says\n%s", s, told)

@@ -83,7 +83,7 @@ func pictureOfIncident(t *testing.T) {
 	until[bool](t, ctx, listedGroups+`[0] === 'payouts'`)
 	do(t, ctx, chromedp.Reload())
 	awaitGroup(t, ctx, "payouts")
-	until[bool](t, ctx, `document.querySelector('#groups-title').textContent.includes('10 of 25 in trouble')`)
+	until[bool](t, ctx, `document.querySelector('#groups-title').textContent.includes('10 of 25 with findings')`)
 	savePicture(t, ctx, "live-groups")
 	do(t, ctx, chromedp.SendKeys("#filter", healthyGroup+"\r"))
 	awaitGroup(t, ctx, healthyGroup)

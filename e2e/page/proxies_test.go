@@ -28,7 +28,7 @@ func TestProxies(t *testing.T) {
 	until[bool](t, ctx, `!document.querySelector('#proxies :is(img, .marked)')`)
 
 	must(t, os.Remove(rules))
-	until[bool](t, ctx, `document.querySelector('#proxies td.marked')?.textContent.endsWith('STALE: retry')`)
+	until[bool](t, ctx, `document.querySelector('#proxies td.marked')?.textContent.endsWith(', STALE)')`)
 	for _, width := range []int64{1440, 400} {
 		resize(t, ctx, width, 900)
 		for _, e := range eval(t, ctx, chromedp.Evaluate[[]string](overflowing)) {

@@ -255,7 +255,7 @@ func TestHotPartitionHasItsShareOfArrivals(t *testing.T) {
 	hot := flow{arrive: 20, finish: 10, members: 1}
 	for otherArrives, text := range map[int64]string{
 		1:  "and received 95 % of the last minute",
-		20: "and 50 % of the last minute",
+		20: "and received 50 % of the last minute",
 	} {
 		outside := hot.brokers()
 		for _, s := range []*sharelag.Snapshot{outside.Brokers, outside.Brokers.Earlier} {

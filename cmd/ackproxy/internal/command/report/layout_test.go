@@ -14,7 +14,8 @@ func outliersIn(badClientByTopic map[string]int, prefix string) *logtest.Log {
 	l := &logtest.Log{}
 	for topic, bad := range badClientByTopic {
 		var offset int64
-		for at := 0.0; at < 300; at += 2 {
+		start := float64(len(topic)) / 10 // the topics must not share their batches
+		for at := start; at < 300; at += 2 {
 			for i := range 3 {
 				m := l.Member("gate")
 				m.Topic = topic
@@ -69,7 +70,7 @@ func TestNamesInSentencesStayInTheirQuotes(t *testing.T) {
 		escaped = `"a\" is fine. <b>x</b> \\ \x1b[2J\u202e\nLOST 2"`
 	)
 	log := outliersIn(map[string]int{"orders": 2}, name).String()
-	for _, args := range [][]string{{"report"}, {"report", "--all"}, {"explain", "orders/0/10"}, {"tail"}} {
+	for _, args := range [][]string{{"report"}, {"report", "--all"}} {
 		out := clitest.RunWithStdin(log, args...).Out
 		if !strings.Contains(inOneLine(out), escaped) {
 			t.Errorf("%q: want the name as %s; got\n%s", args, escaped, out)

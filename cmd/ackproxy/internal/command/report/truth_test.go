@@ -1,7 +1,7 @@
 package report
 
 import (
-	"encoding/json"
+	"maps"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -69,33 +69,16 @@ func TestRepeatedEndsWithTheLastRedelivery(t *testing.T) {
 // The same pod is an outlier twice. The first finding has ended, and the second goes on.
 func TestExampleLiesWithinItsFinding(t *testing.T) {
 	t.Parallel()
-	const log = "thread-hangs-after-pod"
-	d, _ := parse(t, reportOnRecordedLog(log))
-	var ongoing []bool
+	d, _ := parse(t, reportOnRecordedLog("thread-hangs-after-pod"))
+	examples := map[bool]string{} // by whether the finding is ongoing
 	for _, f := range d.Findings {
-		if f.Kind != findings.Outlier {
-			continue
-		}
-		if f.Example == nil {
-			t.Fatalf("got no example in %+v", f)
-		}
-		ongoing = append(ongoing, f.Ongoing)
-
-		var history struct {
-			Events []struct{ Time struct{ Event time.Time } }
-		}
-		out := clitest.RunWithStdin("", "explain", f.Example.String(), "-o", "json", recordedLog(log)).Out
-		if err := json.Unmarshal([]byte(out), &history); err != nil {
-			t.Fatal(err)
-		}
-
-		delivered := history.Events[0].Time.Event
-		if delivered.Before(f.Since.Add(-time.Second)) || (!f.Ongoing && delivered.After(f.Until)) {
-			t.Errorf("the example %s is from %v, want one from %v to %v", f.Example, delivered, f.Since, f.Until)
+		if f.Kind == findings.Outlier && f.Example != nil {
+			examples[f.Ongoing] = f.Example.String()
 		}
 	}
 
-	if !slices.Contains(ongoing, true) || !slices.Contains(ongoing, false) {
-		t.Errorf("the outliers are ongoing: %v, want one that is and one that is not", ongoing)
+	// The first finding ends at 04:14:48, and the second begins at 04:16:33.
+	if want := map[bool]string{false: "s10/0/965", true: "s10/0/2993"}; !maps.Equal(examples, want) {
+		t.Errorf("got the examples %v, want %v: the last record that each finding covers", examples, want)
 	}
 }
