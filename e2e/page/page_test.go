@@ -132,7 +132,7 @@ func TestPage(t *testing.T) {
 // story selects a record, waits until the group is done with it, and compares the page with "ackproxy explain".
 func story(t *testing.T, ctx context.Context, program, address string) {
 	do(t, ctx, chromedp.SendKeys("#filter", "orders/0/3\r"))
-	until[bool](t, ctx, `document.querySelector('#story .where')?.textContent === 'orders/0/3' && document.querySelector('#story .next')?.textContent.startsWith('Done')`)
+	until[bool](t, ctx, `document.querySelector('#story .where')?.textContent === 'orders/0/3' && document.querySelector('#story .next')?.textContent.startsWith('Settled')`)
 	explain := func(args ...string) string {
 		args = append([]string{"explain", "orders/0/3", "--group", "demo", "--admin", strings.Trim(strings.TrimPrefix(address, "http:"), "/")}, args...)
 		out, err := exec.CommandContext(t.Context(), program, args...).Output()
