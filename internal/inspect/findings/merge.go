@@ -23,7 +23,7 @@ type sameApartFromTopic struct {
 type textAroundTopic struct{ before, after string }
 
 func (f *Finding) withoutTopic() sameApartFromTopic {
-	return sameApartFromTopic{
+	key := sameApartFromTopic{
 		kind:     f.Kind,
 		basis:    f.Basis,
 		ongoing:  f.Ongoing,
@@ -37,6 +37,16 @@ func (f *Finding) withoutTopic() sameApartFromTopic {
 		advice:   f.Advice,
 		rule:     f.Rule,
 	}
+
+	// An outlier may have been alone on its partition in one of the topics. Merge keeps the hedge for that.
+	if f.Kind == Outlier && f.around != (textAroundTopic{}) {
+		key.basis = ""
+		key.around.after = ""
+		if f.Rule != "" {
+			key.advice = ""
+		}
+	}
+	return key
 }
 
 // GroupByTopic splits indexes into findings into the sets that Merge can join. The sets are in the order of their first
@@ -64,7 +74,8 @@ func GroupByTopic(all []Finding, indexes []int) (sets [][]int) {
 	return sets
 }
 
-// Merge returns one finding for a set from GroupByTopic. Its topic and its example are those of the first.
+// Merge returns one finding for a set from GroupByTopic. Its topic and its example are those of the first, and its
+// hedges those of the least certain.
 func Merge(all []Finding, set []int) Finding {
 	merged := all[set[0]]
 	if len(set) == 1 {
@@ -78,6 +89,12 @@ func Merge(all []Finding, set []int) Finding {
 		f := &all[i]
 		topics = append(topics, f.Topic)
 		merged.Records += f.Records
+		if f.Basis == Inferred && merged.Basis != Inferred {
+			merged.Basis = Inferred
+			merged.around = f.around
+			merged.Advice = f.Advice
+			merged.Remedy = f.Remedy
+		}
 		if f.Since.Before(merged.Since) {
 			merged.Since = f.Since
 		}

@@ -17,6 +17,8 @@ const OUTCOMES = /** @type {const} */ (['accepted', 'released', 'rejected', 'exp
 /** Where the bar of each outcome begins in its column, and how wide it is. */
 const BARS = { accepted: [0.04, 0.92], released: [0.08, 0.28], rejected: [0.38, 0.24], expired: [0.64, 0.28] };
 const FEWEST_COLUMNS = 6, MOST_LANES = 4;
+/** The font size of labels, in rem, as in the style sheet. */
+const LABEL_SIZE = 0.82;
 
 /** @type {Data | undefined} */
 let data;
@@ -141,7 +143,7 @@ function drawBands(svg, { x, right, rem }, lanes, until) {
       svg.append(shape('rect', { class: 'band' + kind, x: x(band.from), y, width, height: 1.3 * rem, rx: 2 }));
     }
     const began = bands.length > 1 ? `, last at ${clock(Math.max(...bands.map(band => band.from)))}` : ` at ${clock(from)}`;
-    const words = short(label, Math.floor(right / rem / 2.2)) + (limit ? began : '');
+    const words = short(label, Math.floor(right / (LABEL_SIZE * rem)) - (limit ? 8 : 1)) + (limit ? began : '');
     const text = /** @type {SVGTextElement} */ (shape('text', { class: 'label' + kind, x: x(from) + 0.4 * rem, y: y + 0.95 * rem }, words));
     svg.append(text);
     const [own, ...others] = bands.map(band => [x(band.from), x(Math.min(band.to ?? until, until))]);

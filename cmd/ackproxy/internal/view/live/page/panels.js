@@ -19,7 +19,7 @@ const sentences = {
   chaos_armed: (n, now) => [!n.dry_run, `${named('Chaos scenario', n.scenario)} is armed${n.proxy ? ` on ${named('proxy', n.proxy)}` : ''} for another ${ago(n.until - now)}: ${n.dry_run ? 'it is a dry run, without faults' : 'faults are being injected on purpose'}.`],
   payload_missing: n => [true, `${plural(n.records, 'dead letter')} from ${named('topic', n.topic)} ${n.records === 1 ? 'has' : 'have'} no payload: ${n.reason}.`],
   policy_failed: n => [false, `${named('Policy', n.policy)} failed ${plural(n.times, 'time')}: ${n.error}. Action taken: ${n.did}.`],
-  anomaly: n => [false, `${n.client_id ? named('Client', n.client_id) : 'A client'} sent ${plural(n.times, 'acknowledgement request')} ${ANOMALIES[n.anomaly] ?? `with the anomaly ${quote(n.anomaly)}`} (${named('topic', n.topic)}).`],
+  anomaly: n => [false, `${n.client_id ? named('Client', n.client_id) : 'A client'} sent ${plural(n.times, 'acknowledgement request')} ${ANOMALIES[n.anomaly] ?? `with the anomaly ${quote(n.anomaly)}`} (${n.topics.length > 1 ? 'topics' : 'topic'} ${n.topics.map(topic => quote(short(topic, 20))).join(', ')}).`],
 };
 
 /** The kinds that come with their sentence and are not urgent. */
@@ -31,6 +31,18 @@ function sentence(note, now) {
   const [urgent, text] = sentences[note.kind]?.(note, now) ?? [!CALM.includes(note.kind) && !note.until && !ordered, note.lead ?? note.text], of = note.groups ?? [];
   const names = of.slice(0, 3).map(name => quote(short(name, 20))).join(', ') + (of.length > 3 ? ` and ${of.length - 3} more` : '');
   return [urgent, of.length ? `${of.length > 1 ? 'Groups' : 'Group'} ${names}: ${text}` : text];
+}
+
+/** Gives the anomalies of one client that differ only in their topic one note. */
+function mergeAnomalies(all) {
+  const merged = [];
+  for (const note of all) {
+    const isAlike = other => other.kind === 'anomaly' && ['anomaly', 'client_id', 'group'].every(key => other[key] === note[key]);
+    const first = note.kind === 'anomaly' && merged.find(isAlike);
+    if (first) Object.assign(first, { times: first.times + note.times, time: Math.max(first.time, note.time), topics: [...first.topics, note.topic] });
+    else merged.push(note.kind === 'anomaly' ? { ...note, topics: [note.topic] } : note);
+  }
+  return merged;
 }
 
 const LOSSES = ['lost', 'payload_missing', 'dead_letters_refused'];
@@ -47,13 +59,13 @@ const hasEnded = note => Boolean(note.basis && note.until && !note.end_unknown);
 
 /** Returns the heading under which a problem stands. A loss needs an action even after it has ended, so it stays at the top. */
 function headingOf(note) {
-  if (!hasEnded(note)) return 'Ongoing';
+  if (!hasEnded(note)) return 'Ongoing or recent';
   return LOSSES.includes(note.kind) ? 'Ended, but the records are still lost' : 'Ended';
 }
 
 /** Shows the problems of the selected group and of the proxies. The title of the tab also counts the other groups whose trouble goes on. */
 export function notes(all, now, otherGroups, proxy, summary) {
-  const items = all.filter(item => !belongsToRules(item, all)).sort((a, b) => rank(a, all, now) - rank(b, all, now));
+  const items = mergeAnomalies(all).filter(item => !belongsToRules(item, all)).sort((a, b) => rank(a, all, now) - rank(b, all, now));
   const urgent = items.filter(item => sentence(item, now)[0]).length + otherGroups;
   fill($('urgent'), { urgent: urgent ? `${plural(urgent, 'urgent problem')}` : '' });
   document.title = urgent ? `(${urgent}) ackproxy` : 'ackproxy';
