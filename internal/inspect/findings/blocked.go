@@ -225,13 +225,9 @@ func (s *partitionStall) newBlockedFinding(v *ledger.View) Finding {
 			"Restarting the consumer counts as a delivery attempt for the record.",
 	}
 
-	f.Text = fmt.Sprintf("Record %s is blocking its partition: %s has held it for %s.",
-		bareName(record.String()), clientDisplayName(v, m.Client.ClientKey), formatMicros(s.age))
-
 	renewal := fmt.Sprintf("The client keeps renewing the record's lock (lock duration: %s).", formatMicros(s.lock))
 	if s.Until > 0 {
-		f.Text = fmt.Sprintf("Record %s blocked its partition: %s held it for %s.",
-			bareName(record.String()), clientDisplayName(v, m.Client.ClientKey), formatMicros(s.age))
+
 		f.Advice = "Find out why the consumer did not finish this record. The record goes to the next member, and " +
 			"may block the partition again."
 		renewal = fmt.Sprintf("The client renewed the record's lock (lock duration: %s) until it left or its audit "+
@@ -269,9 +265,24 @@ func (s *partitionStall) newBlockedFinding(v *ledger.View) Finding {
 			fmt.Sprintf("This record is the oldest of %s records that members hold in the partition.",
 				english.GroupDigits(s.heldRecords)))
 	}
+	f.Text = s.describe(v, f.Basis)
 	if s.Renewed {
 		s.suggestRemedy(v, &f)
 	}
 
 	return f
+}
+
+func (s *partitionStall) describe(v *ledger.View, basis Basis) string {
+	hedge := ""
+	if basis == Inferred {
+		hedge = " probably"
+	}
+
+	format := "Record %s is%s blocking its partition: %s has held it for %s."
+	if s.Until > 0 {
+		format = "Record %s%s blocked its partition: %s held it for %s."
+	}
+	return fmt.Sprintf(format, bareName(s.partition.Record(s.First).String()), hedge,
+		clientDisplayName(v, s.Batch.Member.Client.ClientKey), formatMicros(s.age))
 }

@@ -142,8 +142,12 @@ func newLostOrRepeatedFinding(
 		return f
 	}
 
-	f.Text = fmt.Sprintf("%s will not be redelivered, and %s no dead letter from ackproxy.",
-		records, english.OneOrMany(all.Records, "has", "have"))
+	hedge := ""
+	if all.AssumedLimit > 0 {
+		hedge = fmt.Sprintf(" (assuming a delivery limit of %d)", all.AssumedLimit)
+	}
+	f.Text = fmt.Sprintf("%s will not be redelivered%s, and %s no dead letter from ackproxy.",
+		records, hedge, english.OneOrMany(all.Records, "has", "have"))
 	f.Details = describeDiscardedOrReplayedLosses(v, t)
 	f.Advice = replayAdvice(v) + " If the broker's own dead-letter queue is enabled, it may have these records."
 
