@@ -41,7 +41,7 @@ func TestChaosTest(t *testing.T) {
 	}{
 		{"lost-replies", "", "", ""},
 		{"duplicate-delivery", "", "", ""},
-		{"lost-replies", "-careless", "no record is lost", "Policy chaos: "},
+		{"lost-replies", "-careless", "no record is lost", `Policy "chaos": `},
 		{"duplicate-delivery", "-forgetful", "at most 0 duplicates", "The connection was closed"},
 	} {
 		t.Run(c.scenario+c.how, func(t *testing.T) {

@@ -69,7 +69,8 @@ func TestHistoryNamesWhoActed(t *testing.T) {
 		} {
 			args := command + strconv.Itoa(offset)
 			got := run(args) + run(args+" -o json")
-			if !strings.Contains(got, " by "+want.user) || !strings.Contains(got, want.field+`":"`+want.user+`"`) {
+			if !strings.Contains(got, ` by user "`+want.user+`"`) || !strings.Contains(got, want.field+`":"`+
+				want.user+`"`) {
 				t.Errorf("%s: got %s, want %+v in text and JSON", args, got, want)
 			}
 		}

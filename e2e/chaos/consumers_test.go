@@ -247,7 +247,7 @@ func TestExamples(t *testing.T) {
 				passes(t, try(t, orAll(c.scenarios)+seed+"--strict --", atPace(c.name, consumer, *work)...))
 			})
 			out, err := command(slices.Concat([]string{"lost-replies", "--"}, consumer, []string{c.careless})...).CombinedOutput()
-			namesFault := regexp.MustCompile(`Policy chaos: .*(told-otherwise|no-answer)`).Match(out)
+			namesFault := regexp.MustCompile(`Policy "chaos": .*(told-otherwise|no-answer)`).Match(out)
 			if err == nil || !strings.Contains(string(out), "FAILED  no record is lost") || !namesFault {
 				t.Errorf("the careless one: %v, want a lost record whose story names the fault\n%s", err, out)
 			}
