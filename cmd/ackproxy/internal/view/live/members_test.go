@@ -193,3 +193,16 @@ func TestRemovedMemberIsMarked(t *testing.T) {
 		}
 	}
 }
+
+func TestRefusedAnomalyHasItsError(t *testing.T) {
+	for verdict, wantRefused := range map[string]bool{logtest.Refused: true, logtest.Accepted: false} {
+		var l logtest.Log
+		l.Member("pod-a").Deliver(1, 0, 0, 1).Ack(20, "accept", verdict, `"anomalies":["late_ack"]`)
+
+		notes := attention(t, feedOf(t, l.Lines()...), Config{}, after(21))
+		i := slices.IndexFunc(notes, func(n Note) bool { return n.Kind == "anomaly" })
+		if i < 0 || notes[i].Refused != wantRefused || (wantRefused && notes[i].Error != "INVALID_RECORD_STATE") {
+			t.Errorf("got %+v, want an anomaly that is refused with its error: %v", notes, wantRefused)
+		}
+	}
+}

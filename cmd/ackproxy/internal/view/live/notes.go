@@ -35,10 +35,11 @@ type Note struct {
 	Bytes   int64  `json:"bytes,omitempty"`   // only dead_letters_waiting, with Policy
 	Lost    uint64 `json:"lost,omitempty"`
 	Reason  string `json:"reason,omitempty"` // only audit_gap, and limited if a rule has ordered it
-	Policy  string `json:"policy,omitempty"` // only policy_failed, like Error and Did
+	Policy  string `json:"policy,omitempty"` // only policy_failed, like Did
 	Error   string `json:"error,omitempty"`
 	Did     string `json:"did,omitempty"`
 	Anomaly string `json:"anomaly,omitempty"`
+	Refused bool   `json:"refused,omitempty"` // the broker has refused the latest anomaly, with Error
 	Times   int    `json:"times,omitempty"`
 
 	Scenario string `json:"scenario,omitempty"` // only chaos_armed, with Until
@@ -103,6 +104,7 @@ func (s noteSet) addOrMerge(n Note, at time.Time) {
 			old.Groups = old.Groups[:maxNotes]
 		}
 		old.Error = n.Error
+		old.Refused = n.Refused
 		old.Partition = n.Partition
 		if old.Client != n.Client {
 			old.Client = ""
@@ -120,6 +122,8 @@ func (s noteSet) addAckProblems(e *story.Event, w *partitionWindow) {
 		s.addOrMerge(Note{
 			Kind:      "anomaly",
 			Anomaly:   a,
+			Error:     strings.Clone(e.Verdict.ErrorName),
+			Refused:   e.Verdict.State == event.VerdictRefused,
 			Client:    client,
 			Group:     w.group,
 			Topic:     w.topic,

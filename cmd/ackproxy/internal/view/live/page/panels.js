@@ -94,7 +94,8 @@ const INFERRED = 'This finding is inferred: the audit log suggests it, but does 
 
 /** Shows a note as one sentence. The rest unfolds, and its command can be copied. */
 function showNote(node, note, text, time, proxy) {
-  const evidence = [note.details, ...note.evidence ?? [], note.basis === 'inferred' && INFERRED].filter(Boolean);
+  const refusal = note.refused && `The broker refused the latest of these requests with ${note.error}.`;
+  const evidence = [note.details, refusal, ...note.evidence ?? [], note.basis === 'inferred' && INFERRED].filter(Boolean);
   const unfolds = evidence.length > 0 || Boolean(note.explanation || placeOf(note));
   const command = note.command ?? note.end_command ?? '';
   const purpose = (note.command ? 'Suggested mitigation' : 'To remove that rule') + whereToRun(proxy);
