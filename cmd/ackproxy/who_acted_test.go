@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"os/exec"
 	"strconv"
 	"strings"
@@ -61,7 +62,10 @@ func TestHistoryNamesWhoActed(t *testing.T) {
 		Headers: []kgo.RecordHeader{{Key: "ackproxy.user", Value: []byte("\x1b\n" + strings.Repeat("x", 999))}},
 	}).FirstErr())
 
-	for _, command := range []string{"dlq show --filter offset=", "explain orders/0/"} {
+	for command, format := range map[string]string{
+		"dlq show --filter offset=": " by %s",
+		"explain orders/0/":         " by user %q",
+	} {
 		for offset, want := range []struct{ field, user string }{
 			{field: "discarded_by", user: "alice"},
 			{field: "replayed_by", user: "bob"},
@@ -69,8 +73,8 @@ func TestHistoryNamesWhoActed(t *testing.T) {
 		} {
 			args := command + strconv.Itoa(offset)
 			got := run(args) + run(args+" -o json")
-			if !strings.Contains(got, ` by user "`+want.user+`"`) || !strings.Contains(got, want.field+`":"`+
-				want.user+`"`) {
+			inText, inJSON := fmt.Sprintf(format, want.user), want.field+`":"`+want.user+`"`
+			if !strings.Contains(got, inText) || !strings.Contains(got, inJSON) {
 				t.Errorf("%s: got %s, want %+v in text and JSON", args, got, want)
 			}
 		}
