@@ -68,7 +68,8 @@ func replayRejects(f *dlqFixture) {
 	r.rejectHalf()
 	r.paste(r.awaitReport("10 lost"))
 	r.wantRecovered(0)
-	f.command("explain "+f.topic+"/0/1 -c "+f.config+" "+f.proxy.Audit, 0, "rejected; replayed to "+f.topic)
+	f.command("explain "+f.topic+"/0/1 -c "+f.config+" "+f.proxy.Audit, 0,
+		fmt.Sprintf("rejected; replayed to topic %q", f.topic))
 }
 
 func replayAfterKill(f *dlqFixture) {
