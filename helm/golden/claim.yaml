@@ -10,8 +10,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.14.0
-    helm.sh/chart: ackproxy-0.14.0
+    app.kubernetes.io/version: 0.15.0
+    helm.sh/chart: ackproxy-0.15.0
 spec:
   maxUnavailable: 0
   selector:
@@ -31,8 +31,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.14.0
-    helm.sh/chart: ackproxy-0.14.0
+    app.kubernetes.io/version: 0.15.0
+    helm.sh/chart: ackproxy-0.15.0
 data:
   config.yaml: |
     admin:
@@ -74,8 +74,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.14.0
-    helm.sh/chart: ackproxy-0.14.0
+    app.kubernetes.io/version: 0.15.0
+    helm.sh/chart: ackproxy-0.15.0
 spec:
   type: ClusterIP
   selector:
@@ -101,8 +101,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.14.0
-    helm.sh/chart: ackproxy-0.14.0
+    app.kubernetes.io/version: 0.15.0
+    helm.sh/chart: ackproxy-0.15.0
 spec:
   replicas: 1
   selector:
@@ -115,14 +115,14 @@ spec:
   template:
     metadata:
       annotations:
-        checksum/config: de244da249989da27102368bf433c75dc23d93397e1a7da56c82466dc24911f5
+        checksum/config: 39d3b0b85e15bd9baafdb27ae31f460de054fdd1c1df3e6dc43fb1bf6f521d33
       labels:
         app.kubernetes.io/component: gateway
         app.kubernetes.io/instance: edge
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/name: ackproxy
-        app.kubernetes.io/version: 0.14.0
-        helm.sh/chart: ackproxy-0.14.0
+        app.kubernetes.io/version: 0.15.0
+        helm.sh/chart: ackproxy-0.15.0
     spec:
       serviceAccountName: own
       automountServiceAccountToken: false
@@ -139,7 +139,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: ackproxy
-          image: ghcr.io/ackproxy/ackproxy:0.14.0
+          image: ghcr.io/ackproxy/ackproxy:0.15.0
           imagePullPolicy: IfNotPresent
           args:
             - run

@@ -10,8 +10,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.14.0
-    helm.sh/chart: ackproxy-0.14.0
+    app.kubernetes.io/version: 0.15.0
+    helm.sh/chart: ackproxy-0.15.0
 automountServiceAccountToken: false
 ---
 # Source: ackproxy/templates/configmap.yaml
@@ -25,8 +25,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.14.0
-    helm.sh/chart: ackproxy-0.14.0
+    app.kubernetes.io/version: 0.15.0
+    helm.sh/chart: ackproxy-0.15.0
 data:
   config.yaml: |
     admin:
@@ -73,8 +73,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.14.0
-    helm.sh/chart: ackproxy-0.14.0
+    app.kubernetes.io/version: 0.15.0
+    helm.sh/chart: ackproxy-0.15.0
 spec:
   type: ClusterIP
   selector:
@@ -106,8 +106,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.14.0
-    helm.sh/chart: ackproxy-0.14.0
+    app.kubernetes.io/version: 0.15.0
+    helm.sh/chart: ackproxy-0.15.0
 spec:
   replicas: 2
   selector:
@@ -123,14 +123,14 @@ spec:
   template:
     metadata:
       annotations:
-        checksum/config: a3162f90e4ead307022da53de305dcc395b71b48e695e5b2ad8b8b89e58d3eb5
+        checksum/config: 8acf3e43cda6acfeb892f25adca13d396342fa68b365260cbc13eeebc3cedd01
       labels:
         app.kubernetes.io/component: gateway
         app.kubernetes.io/instance: edge
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/name: ackproxy
-        app.kubernetes.io/version: 0.14.0
-        helm.sh/chart: ackproxy-0.14.0
+        app.kubernetes.io/version: 0.15.0
+        helm.sh/chart: ackproxy-0.15.0
     spec:
       serviceAccountName: edge-ackproxy
       automountServiceAccountToken: false
@@ -147,7 +147,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: ackproxy
-          image: ghcr.io/ackproxy/ackproxy:0.14.0
+          image: ghcr.io/ackproxy/ackproxy:0.15.0
           imagePullPolicy: IfNotPresent
           args:
             - run

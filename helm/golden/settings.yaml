@@ -10,8 +10,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.14.0
-    helm.sh/chart: ackproxy-0.14.0
+    app.kubernetes.io/version: 0.15.0
+    helm.sh/chart: ackproxy-0.15.0
 spec:
   podSelector:
     matchLabels:
@@ -37,8 +37,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.14.0
-    helm.sh/chart: ackproxy-0.14.0
+    app.kubernetes.io/version: 0.15.0
+    helm.sh/chart: ackproxy-0.15.0
 automountServiceAccountToken: false
 ---
 # Source: ackproxy/templates/configmap.yaml
@@ -52,8 +52,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.14.0
-    helm.sh/chart: ackproxy-0.14.0
+    app.kubernetes.io/version: 0.15.0
+    helm.sh/chart: ackproxy-0.15.0
 data:
   config.yaml: |
     admin:
@@ -114,8 +114,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.14.0
-    helm.sh/chart: ackproxy-0.14.0
+    app.kubernetes.io/version: 0.15.0
+    helm.sh/chart: ackproxy-0.15.0
 spec:
   type: ClusterIP
   selector:
@@ -147,8 +147,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.14.0
-    helm.sh/chart: ackproxy-0.14.0
+    app.kubernetes.io/version: 0.15.0
+    helm.sh/chart: ackproxy-0.15.0
 spec:
   replicas: 1
   selector:
@@ -164,14 +164,14 @@ spec:
   template:
     metadata:
       annotations:
-        checksum/config: 3c7acf3fed75e1fda16160516b8e18f555579d0491e7dcf3bbc289ea7f6237be
+        checksum/config: 01532a24b2d7a785a2508e94ca3029432f4a004e3c66ca59c4edaa08ff40c78f
       labels:
         app.kubernetes.io/component: gateway
         app.kubernetes.io/instance: edge
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/name: ackproxy
-        app.kubernetes.io/version: 0.14.0
-        helm.sh/chart: ackproxy-0.14.0
+        app.kubernetes.io/version: 0.15.0
+        helm.sh/chart: ackproxy-0.15.0
     spec:
       serviceAccountName: edge-ackproxy
       automountServiceAccountToken: false
@@ -188,7 +188,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: ackproxy
-          image: ghcr.io/ackproxy/ackproxy:0.14.0
+          image: ghcr.io/ackproxy/ackproxy:0.15.0
           imagePullPolicy: IfNotPresent
           args:
             - run
@@ -266,8 +266,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.14.0
-    helm.sh/chart: ackproxy-0.14.0
+    app.kubernetes.io/version: 0.15.0
+    helm.sh/chart: ackproxy-0.15.0
 spec:
   secretName: edge-ackproxy-tls
   ipAddresses: ["192.0.2.1"]

@@ -10,8 +10,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.14.0
-    helm.sh/chart: ackproxy-0.14.0
+    app.kubernetes.io/version: 0.15.0
+    helm.sh/chart: ackproxy-0.15.0
 automountServiceAccountToken: false
 ---
 # Source: ackproxy/templates/configmap.yaml
@@ -25,8 +25,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.14.0
-    helm.sh/chart: ackproxy-0.14.0
+    app.kubernetes.io/version: 0.15.0
+    helm.sh/chart: ackproxy-0.15.0
 data:
   config.yaml: |
     admin:
@@ -83,8 +83,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.14.0
-    helm.sh/chart: ackproxy-0.14.0
+    app.kubernetes.io/version: 0.15.0
+    helm.sh/chart: ackproxy-0.15.0
 spec:
   type: ClusterIP
   selector:
@@ -113,8 +113,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.14.0
-    helm.sh/chart: ackproxy-0.14.0
+    app.kubernetes.io/version: 0.15.0
+    helm.sh/chart: ackproxy-0.15.0
 spec:
   replicas: 1
   selector:
@@ -130,14 +130,14 @@ spec:
   template:
     metadata:
       annotations:
-        checksum/config: 71628e33f853df03fef66fff5a6b9035279399b3c75247e7d2320c2ca65e8956
+        checksum/config: 62e4d41bb8584a8d13cb6df205c079cd76405cd2d1bb6a4da2e4a805330d6758
       labels:
         app.kubernetes.io/component: gateway
         app.kubernetes.io/instance: edge
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/name: ackproxy
-        app.kubernetes.io/version: 0.14.0
-        helm.sh/chart: ackproxy-0.14.0
+        app.kubernetes.io/version: 0.15.0
+        helm.sh/chart: ackproxy-0.15.0
     spec:
       serviceAccountName: edge-ackproxy
       automountServiceAccountToken: false
@@ -154,7 +154,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: ackproxy
-          image: ghcr.io/ackproxy/ackproxy:0.14.0
+          image: ghcr.io/ackproxy/ackproxy:0.15.0
           imagePullPolicy: IfNotPresent
           args:
             - run
