@@ -29,6 +29,7 @@ const (
 // memberSightings is what is known about members apart from their deliveries. Its keys are from memberHash.
 type memberSightings struct {
 	requestedAt  map[uint64]micros.Time // the latest event about requests that a broker has confirmed
+	groups       map[uint64]string      // of the members in requestedAt; a window has none
 	overflowedAt micros.Time            // when requestedAt was last cleared for lack of room
 	listings     map[uint64]listing     // for the current members with an assignment
 	describedAt  map[string]micros.Time // for the groups of the latest snapshot
@@ -46,6 +47,7 @@ func (s *memberSightings) recordRequests(group, memberID string, at micros.Time)
 	if len(s.requestedAt) >= maxIdleMembers {
 		s.overflowedAt = slices.Max(slices.Collect(maps.Values(s.requestedAt)))
 		s.requestedAt = nil
+		s.groups = nil
 	}
 	if s.requestedAt == nil {
 		s.requestedAt = map[uint64]micros.Time{}

@@ -72,6 +72,7 @@ func (l *Ledger) applyRequestsEvent(e *story.Event, s *Stream) {
 	if confirmed {
 		s.recordWaitingGroup(e.Target.Group, from, at)
 		l.sightings.recordRequests(e.Target.Group, e.Actor.MemberID, at)
+		l.recordGroupOfMember(e.Target.Group, e.Actor.MemberID)
 	}
 	if at < l.Since {
 		return

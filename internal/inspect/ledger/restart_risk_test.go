@@ -14,9 +14,22 @@ func TestRecordsThatARestartMayHaveCost(t *testing.T) {
 	closeSession := func(l *logtest.Log) { l.Member("pod-a").Close(12, logtest.Accepted) }
 	replacePod := func(l *logtest.Log) {
 		old := l.Member("pod-old")
+		old.Control(1, `"kind":"start"`)
 		old.Partition = 2
 		old.Deliver(11, 0, 0, 1).Ack(12, "accept")
 		l.Control("pod-new", 20, `"kind":"start"`)
+	}
+	killIdleMember := func(l *logtest.Log) {
+		killed := l.Member("pod-a")
+		killed.ID = "killed"
+		killed.Requests(10, 12, 4, logtest.EmptyFetches)
+	}
+	loseBroker := func(l *logtest.Log) {
+		l.Control("pod-a", 13, `"kind":"unreachable","reason":"one_broker","detail":"kafka-1.kafka:9092","from":`+l.Stamp(12))
+	}
+	rotateOtherLog := func(l *logtest.Log) {
+		closeSession(l)
+		l.Member("pod-b").Requests(20, 22, 4, logtest.EmptyFetches)
 	}
 	olderAndDuring := []float64{2, 13, 15, 24}
 
@@ -29,6 +42,9 @@ func TestRecordsThatARestartMayHaveCost(t *testing.T) {
 	}{
 		"a consumer restarts":          {closeSession, "latest", olderAndDuring, 3, "[0] 2 [] []"},
 		"a pod is killed":              {replacePod, "latest", olderAndDuring, 3, "[0] 2 [] []"},
+		"a consumer is killed":         {killIdleMember, "latest", olderAndDuring, 3, "[0] 2 [] []"},
+		"a broker is down":             {loseBroker, "latest", olderAndDuring, 3, "[0] 2 [] []"},
+		"another log begins later":     {rotateOtherLog, "latest", olderAndDuring, 3, noRisk},
 		"nothing has come since":       {closeSession, "latest", olderAndDuring, -1, "[] 0 [0] []"},
 		"a restart without a skip":     {replacePod, "latest", olderAndDuring, 1, noRisk},
 		"the records are older":        {closeSession, "latest", []float64{1, 2, 3, 24}, 3, noRisk},
@@ -64,6 +80,19 @@ func TestUnloggedMemberMayHaveTheRecordsOfARestart(t *testing.T) {
 	g.Members = append(g.Members, sharelag.Member{ID: "direct", Assigned: map[string][]int32{"orders": {0}}})
 	if got, want := describeRisk(v), "[] 0 [] [0]"; got != want {
 		t.Errorf("the risk is %s, want %s", got, want)
+	}
+}
+
+// A redrive would warn of each record that is newer than the time in the list.
+func TestSkippedRecordsAreOlderThanTheirSkip(t *testing.T) {
+	l := atWorkFrom10()
+	l.Member("pod-a").Close(12, logtest.Accepted)
+	l.Member("pod-a").Deliver(25, 3, 3, 1).Ack(26, "accept")
+
+	v, _ := viewWithTimes(t, l, "latest", 4, 2, 13, 15, 24)
+	skipped := v.PauseRiskOf(v.Topics()[0]).skippedRanges
+	if len(skipped) != 1 || !TimeOf(skipped[0].at).Equal(logtest.Time(25)) {
+		t.Errorf("got %+v, want one range with the time of the first delivery", skipped)
 	}
 }
 
