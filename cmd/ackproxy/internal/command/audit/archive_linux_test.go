@@ -70,9 +70,14 @@ func TestRerunReplacesAnArchiveOnlyIfItVerifies(t *testing.T) {
 		t.Error("an export that does not verify has replaced the archive")
 	}
 
-	beside := must(filepath.Glob(filepath.Join(archive, day+".unverified-*.jsonl.gz")))
+	beside := must(filepath.Glob(filepath.Join(archive, day+".incomplete-*.jsonl.gz")))
 	if len(beside) != 1 || !bytes.Equal(must(os.ReadFile(beside[0])), first) {
 		t.Errorf("got %q beside the archive, want the export that does not verify", beside)
+	}
+
+	otherProxy := newTopic(t).put(linesOf(stopped(workHours(f.start("b", topicSink, hour(0), nil), 0, 2))))
+	if !bytes.Equal(archiveDay(otherProxy.from, false), complete) {
+		t.Error("an export with fewer events has replaced the archive")
 	}
 }
 
