@@ -183,7 +183,7 @@ func (b *backlog) checkYoungBacklog() explainedCheck {
 	case b.hasRepeats && b.finishRate == 0:
 		return checkInconclusive("Members are holding redelivered records, and no record was settled recently.")
 	}
-	return checkPassed("Members are processing %s. No other waiting record is older than 10 s.",
+	return checkPassed("Members are processing %s. The rest arrived in the last 10 s.",
 		english.GroupedCount(b.held, "record"))
 }
 

@@ -242,8 +242,8 @@ func (s *partitionStall) newBlockedFinding(v *ledger.View) Finding {
 
 	still := fmt.Sprintf("No new record has been delivered from the partition for %s", formatMicros(s.stalledFor))
 	if !s.inFlightWindowHasCapacity() {
-		still += fmt.Sprintf(". Deliveries stopped %s after this record, as they do when the broker's limit for "+
-			"records in flight is reached",
+		still += fmt.Sprintf(". The broker delivered %s past this record and then stopped, probably at its limit "+
+			"for records in flight",
 			english.GroupedCount(s.inFlightOffsetCount()-1, "offset"))
 	}
 

@@ -85,11 +85,13 @@ func suggestRejectRule(f *Finding, proxy *ledger.Stream) {
 	}
 
 	effect := "The command below adds a rule as a dry run, which changes nothing yet. " +
-		"Without dry_run, the rule frees the partition: it rejects the record when the client next renews the lock. " +
+		"If you remove dry_run, the rule turns the client's next lock renewal into a Reject of the record, which " +
+		"unblocks the partition. " +
 		deadLetterNote +
 		" The consumer may still be processing the record, and the rule does not stop that. " + renewingMemberAdvice
 	if f.Basis == Inferred {
-		effect += " Keep dry_run until you have confirmed that other records are waiting because of this record."
+		effect += " Remove dry_run only if the partition's lag is growing, which shows that this record is holding " +
+			"up others."
 	}
 
 	unique := uint16(crc32.ChecksumIEEE([]byte(f.Group + "/" + f.Topic))) // several groups may be stuck on one record

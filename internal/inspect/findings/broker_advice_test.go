@@ -30,7 +30,7 @@ func TestAdviceIsOnlyWhatWasNotTried(t *testing.T) {
 			outside: ledger.ExternalFacts{Brokers: &sharelag.Snapshot{At: Time(4)}},
 			want:    "did not describe the group",
 		},
-		"the report ends in the past": {outside: ledger.ExternalFacts{NotAsked: "Too late."}, want: "waiting only if"},
+		"the report ends in the past": {outside: ledger.ExternalFacts{NotAsked: "Too late."}, want: "may be lost"},
 	} {
 		reasons := read(t, New(ledger.Options{}), l.Lines()).Snapshot(c.outside).Topics[0].Reasons
 		if !strings.Contains(reasons[Accounted], c.want) {

@@ -90,7 +90,7 @@ func TestOnlyABypassingMemberEndsTheExcuseForHoles(t *testing.T) {
 			s.facts.Now = Time(now)
 			r := a.Snapshot(s.facts)
 
-			isExcused := strings.Contains(fmt.Sprint(r), "No log has a delivery of")
+			isExcused := strings.Contains(fmt.Sprint(r), "These logs show no delivery for")
 			if isUnseen := r.Topics[0].Balance.Unseen == 10; isUnseen != c.wantUnseen || isExcused == isUnseen {
 				t.Errorf("got unseen %v and excused %v, want unseen %v:\n%+v", isUnseen, isExcused, c.wantUnseen, r)
 			}

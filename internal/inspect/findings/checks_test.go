@@ -164,8 +164,8 @@ func TestWaitingDependsOnTheDeliveryLimit(t *testing.T) {
 	a.Deliver(2, 0, 9, 2).Ack(3, "release")
 	r := read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.ExternalFacts{})
 	if row := r.Topics[0]; row.Checks[Accounted] != NotChecked ||
-		!strings.Contains(row.Reasons[Accounted], "10 records are waiting only if") {
-		t.Errorf(`topic: got %+v, want accounted not_checked with "10 records are waiting only if"`, row)
+		!strings.Contains(row.Reasons[Accounted], "10 records may be lost") {
+		t.Errorf(`topic: got %+v, want accounted not_checked with "10 records may be lost"`, row)
 	}
 }
 
@@ -304,7 +304,7 @@ func TestHoles(t *testing.T) {
 			"ok ok not_checked", "1,000 accepted"},
 		"a line on its way": {func(s int64) bool {
 			return s == 298
-		}, ledger.Options{Sink: "kafka:"}, ledger.ExternalFacts{}, "ok ok not_checked", "10 too recent to be logged"},
+		}, ledger.Options{Sink: "kafka:"}, ledger.ExternalFacts{}, "ok ok not_checked", "10 too new to appear in the audit log"},
 		"no proxy": {middle, ledger.Options{}, healthy.brokers(), "finding ok ok unseen", `"direct\x1b"`},
 		"retention": {middle, ledger.Options{}, with(func(f *flow) {
 			f.logStart = 2000

@@ -105,7 +105,8 @@ func findStuckDeadLetters(v *ledger.View, t *ledger.Topic, waiting int64) []Find
 	}
 
 	f := newFindingAroundTopic(Broker, t, ledger.Span{From: since, To: v.End, Ongoing: true},
-		"Dead letters from ", " are waiting in the spool of "+proxyNames(sortedKeys(stuck))+".")
+		"Dead letters from ", " have not reached the dead-letter topic, and are waiting on the disk "+
+			"of "+proxyNames(sortedKeys(stuck))+".")
 	f.questions = []Question{Accounted}
 	f.Proxy = soleElementOrEmpty(stuck)
 	f.addEvidence("%s went to a proxy's spool (its local disk), and no audit event confirms the write to the "+
@@ -113,10 +114,11 @@ func findStuckDeadLetters(v *ledger.View, t *ledger.Topic, waiting int64) []Find
 		english.GroupedCount(waiting, "dead letter"))
 
 	if othersWork {
-		f.addEvidence("Other proxies can write dead letters.")
+		f.addEvidence("Other proxies have no trouble writing dead letters, so look for the cause on this proxy.")
 	}
 
-	f.Advice = "Do not delete the proxy's spool or its disk. The proxy's log says why the dead letters are waiting. " +
+	f.Urgent = "Do not delete the proxy's pod, spool or disk: these dead letters exist nowhere else."
+	f.Advice = f.Urgent + " The proxy's log says why the dead letters are waiting. " +
 		"To check the dead-letter topic, run ackproxy validate --online."
 	return []Finding{f.withCause(CauseDeadLetterTopic, waiting)}
 }

@@ -169,7 +169,7 @@ func TestSlownessNeedsHarm(t *testing.T) {
 		var l Log
 		writeGroup(&l, "billing", 1, 600, 2, incidents...)
 		if r := read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.ExternalFacts{}); r.Checks[Succeeds] != OK ||
-			!strings.Contains(fmt.Sprint(r.Notes), "which is not a finding. Hold time") {
+			!strings.Contains(fmt.Sprint(r.Notes), "but this is not counted as a problem. Hold time") {
 			t.Errorf("%s: got %s with the notes %v, want succeeds ok and a note that hold times differ",
 				name, brief(r), r.Notes)
 		}

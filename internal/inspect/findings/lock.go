@@ -157,8 +157,9 @@ func lockLimitAdvice(lock time.Duration) string {
 		return fmt.Sprintf("No broker allows a lock above %s, so members have to renew the locks of such long work.",
 			FormatDuration(absoluteMaxLock))
 	case lock > defaultMaxLock:
-		return fmt.Sprintf("Brokers refuse a lock above their group.share.max.record.lock.duration.ms, which is %s by default. "+
-			"Raise that broker setting first, or let the members renew their locks.", FormatDuration(defaultMaxLock))
+		return fmt.Sprintf("By default, brokers allow a lock duration of at most %s. For a longer one, first raise "+
+			"the broker setting group.share.max.record.lock.duration.ms. Or let the consumers renew their "+
+			"locks.", FormatDuration(defaultMaxLock))
 	}
 	return ""
 }

@@ -46,8 +46,7 @@ func findPoisonRecords(
 
 			f := newPoisonFinding(v, account, records, own,
 				spanOfEvents(v, t, first.Acquired, last.End, int64(len(own))))
-			f.addEvidence("For comparison, other batches that went unacknowledged in that time or the next two "+
-				"minutes: %s.",
+			f.addEvidence("Batches without this record that also went unacknowledged, then or within two minutes: %s.",
 				english.GroupDigits(max(others, 0)))
 
 			if account.Archived.At(records.First, records.First).Value {

@@ -24,7 +24,8 @@ var causeTexts = map[ledger.Cause]string{
 	ledger.CauseAckRefused:       "the broker refused the acknowledgement, although the lock had not expired",
 	ledger.CauseAckUnanswered:    "the acknowledgement got no response, or its transaction was not committed",
 
-	ledger.CauseReplayed:       "already settled; the group's offsets were reset, or the broker lost that state",
+	ledger.CauseReplayed: "delivered again after an Accept or Reject, so either the group's offsets were " +
+		"reset or the broker forgot the acknowledgement",
 	ledger.CauseEndNotLogged:   "no outcome was logged, because the pod was killed or the log ends too early",
 	ledger.CauseRejected:       "rejected by the consumer or a rule",
 	ledger.CauseDeliveryLimit:  "archived by the broker at the delivery limit",
@@ -165,7 +166,7 @@ func newLostOrRepeatedFinding(
 	}
 
 	if f.Causes[ledger.CauseAcceptedLate] > 0 {
-		f.Advice += " Records with a late Accept have already been processed: do not replay those."
+		f.Advice += " The replay skips the records with a late Accept, because a consumer has already processed them."
 	}
 	if f.Causes[ledger.CauseTopicDeleted] > 0 {
 		f.Basis = Inferred
@@ -178,8 +179,9 @@ func newLostOrRepeatedFinding(
 
 	if all.AssumedLimit > 0 {
 		f.Evidence = append(f.Evidence,
-			fmt.Sprintf("This assumes a delivery limit of %d. If the group has another limit, set "+
-				"audit.delivery_limits in the proxy's configuration.",
+			fmt.Sprintf("This assumes a delivery limit of %d. With a higher limit, the records are still waiting, "+
+				"so check the group's share.delivery.count.limit before you replay them. To tell ackproxy the "+
+				"limit, set audit.delivery_limits in its configuration.",
 				all.AssumedLimit))
 	}
 	return f
@@ -204,16 +206,17 @@ func describeDiscardedOrReplayedLosses(v *ledger.View, t *ledger.Topic) (sentenc
 }
 
 func replayAdvice(v *ledger.View) string {
-	const advice = "The records can be replayed from their topic until its retention removes them, but some may " +
-		"already have been processed."
-	if !v.KnowsReplays() {
-		const needs = ` Read on topic "ackproxy-redrive.history".`
-		if v.Brokers == nil {
-			return advice + " Not checked for earlier replays: that needs the brokers, and" + needs
-		}
-		return advice + " Not checked for earlier replays: that needs" + needs
+	const advice = "You can replay the records until the topic's retention removes them. A replay writes them to " +
+		"their topic again, so every group that reads the topic gets them. Some records may already have been " +
+		"processed, and would be processed twice."
+	const unknown = " This report cannot see whether someone has already replayed them, because "
+	switch {
+	case v.KnowsReplays():
+		return advice
+	case v.Brokers == nil:
+		return advice + unknown + "it has no access to the brokers."
 	}
-	return advice
+	return advice + unknown + `it could not read topic "ackproxy-redrive.history".`
 }
 
 // soleElementOrEmpty returns the one element of a set, or nothing.

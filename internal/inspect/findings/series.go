@@ -31,7 +31,7 @@ func (a *Analyzer) Series(group string) *timeline.Series {
 
 	if slices.ContainsFunc(s.Rows, func(r timeline.Row) bool { return r.Is(timeline.EmptyFetches) }) {
 		s.Context = append(s.Context,
-			"Empty fetches are counted only after 10 s without records, and are logged up to a minute late.")
+			"The row of empty fetches counts only members that got no record for 10 s, and can be a minute behind.")
 	}
 
 	clients := groupedNames{}
@@ -42,7 +42,7 @@ func (a *Analyzer) Series(group string) *timeline.Series {
 		}
 	}
 
-	addContext("Client libraries and principals: %s.", clients.formatGroups())
+	addContext("Client libraries in use, with their Kafka user if known: %s.", clients.formatGroups())
 	addContext("Other groups that read the same topics, with their client ids: %s.", otherGroupsReadingTopics(v,
 		topics).formatGroups())
 	g := v.BrokerGroup(topics[0])

@@ -354,7 +354,7 @@ func TestSimulatedFaults(t *testing.T) {
 				// A client may wait for a second before it acknowledges, so shorter holds need only a note.
 				slices.Sort(s.slowJobs)
 				if len(s.slowJobs) > 0 && s.slowJobs[len(s.slowJobs)/2] < 1.5 &&
-					strings.Contains(fmt.Sprint(r.Notes), "which is not a finding. Hold time") {
+					strings.Contains(fmt.Sprint(r.Notes), "but this is not counted as a problem. Hold time") {
 					expected = false
 				}
 				if expected && !slices.ContainsFunc(r.Findings, fits) {

@@ -232,7 +232,8 @@ func collectReportNotes(v *ledger.View) []string {
 	if unseen := v.UnseenDeliveries(); unseen > 0 {
 		notes = append(notes,
 			fmt.Sprintf("%s %s redelivered, but the earlier delivery is not in these logs, so the cause is unknown. "+
-				"A proxy's log may be missing, or a broker delivered to a member that had just left.",
+				"Either a proxy's log is missing, or the earlier delivery went to a consumer that had just "+
+				"disconnected.",
 				english.GroupedCount(unseen, "record"), english.OneOrMany(unseen, "was", "were")))
 	}
 	return notes

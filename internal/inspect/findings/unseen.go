@@ -20,7 +20,8 @@ var unknownHoleExplanations = map[ledger.HoleKind]string{
 		"A broker's response may have been lost",
 	ledger.HoleLate: "The group moved past %s seconds ago, and no audit event shows the delivery yet. " +
 		"Look again in a minute",
-	ledger.HoleMaybeEmpty: "No log has a delivery of %s. Such offsets may be aborted or compacted records, or a " +
+	ledger.HoleMaybeEmpty: "These logs show no delivery for %s. Such offsets may be aborted or compacted records, " +
+		"or a " +
 		"member may have bypassed the proxies: only reading the topic can tell",
 	ledger.HoleUnannounced: "No acknowledgement covers %s, and this log does not record deliveries (share.acquire " +
 		"events)",
@@ -72,7 +73,7 @@ func findRecordsPassedWithoutDelivery(v *ledger.View, t *ledger.Topic) ruleResul
 	f.Evidence = []string{fmt.Sprintf("The records are in %s of offsets. The first record is %s.",
 		english.GroupedCount(places, "range"), bareName(f.Example.String()))}
 	f.Advice = "Check that the logs of all proxies are included. Other possible causes: a member that bypasses the " +
-		"proxies, a reset of the group's offsets, retention, or lost broker responses."
+		"proxies, a reset of the group's offsets, retention, or fetch responses that never reached a proxy."
 
 	if n := f.Causes[ledger.CauseDeleted]; n > 0 {
 		f.Evidence = append(f.Evidence,

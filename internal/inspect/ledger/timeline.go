@@ -293,7 +293,7 @@ func (v *View) addJoinsAndLeavesToTimeline(
 		case m.ClosedAt.Add(micros.Second) >= m.LastSeen:
 			table.Add(left, m.ClosedAt, 1)
 		case m.leftAt.Add(micros.Second) >= m.LastSeen, v.IsUnlisted(m):
-			left.Detail = "without a close"
+			left.Detail = timeline.LeftWithoutClose
 			table.Add(left, m.LastSeen, 1)
 		}
 	}

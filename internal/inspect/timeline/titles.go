@@ -17,8 +17,11 @@ const (
 	EmptyFetch   = "empty fetch"
 )
 
+// LeftWithoutClose is the detail of MembersLeft for members that have not closed their share session.
+const LeftWithoutClose = "without a close"
+
 var measureTitles = map[*Measure]string{
-	Paused:          "seconds paused",
+	Paused:          "seconds with deliveries paused",
 	Limited:         "seconds limited",
 	Arrived:         "arrived in the topic",
 	LockEnded:       "not acknowledged",
@@ -28,7 +31,7 @@ var measureTitles = map[*Measure]string{
 	Lock:            "lock duration, ms",
 	MedianResponse:  "median ack response, ms",
 	LongestResponse: "longest ack response, ms",
-	Proxy:           "proxy reported",
+	Proxy:           "proxy events",
 }
 
 type measureDetail struct {
@@ -38,10 +41,14 @@ type measureDetail struct {
 
 var rowTitles = map[measureDetail]string{
 	{measure: Lag, detail: LagNow}:                        "lag now",
-	{measure: Lag, detail: LagBeyondLog}:                  "not yet delivered (minimum)",
+	{measure: Lag, detail: LagBeyondLog}:                  "backlog (at least)",
 	{measure: LockEnded, detail: event.ReasonLockTimeout}: "lock expired",
-	{measure: MedianResponse, detail: WithFetch}:          "median ack response, ms (includes fetch wait)",
-	{measure: MedianResponse, detail: WithPolicies}:       "median ack response, ms (includes policies)",
+	{measure: MedianResponse, detail: WithFetch}:          "median response to fetches with acks, ms",
+	{measure: MedianResponse, detail: WithPolicies}:       "median ack response after a rule or dlq, ms",
+	{measure: Proxy, detail: event.KindRules}:             "proxy loaded its rules",
+	{measure: Proxy, detail: event.KindStart}:             "proxy started",
+	{measure: Proxy, detail: event.KindStop}:              "proxy stopped",
+	{measure: MembersLeft, detail: LeftWithoutClose}:      "members that left without closing their session",
 	{measure: LongestResponse, detail: EmptyFetch}:        "longest empty fetch, ms",
 }
 

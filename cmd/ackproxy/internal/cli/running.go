@@ -90,7 +90,7 @@ func (in LogInput) DescribeScope(cmd *cobra.Command, period string) Scope {
 		}
 	}
 	return Scope{
-		Sentence: seen + ". For more history, name the proxy's audit files or its saved output:",
+		Sentence: seen + ". For more history, pass the proxy's audit log files:",
 		Command:  suggest.Command(append(words, "FILE")...),
 	}
 }

@@ -251,7 +251,7 @@ func TestSummary(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	for _, want := range []string{"consumer asked | broker response", "refused INVALID_RECORD_STATE", "members sent",
+	for _, want := range []string{"consumer sent | broker response", "refused INVALID_RECORD_STATE", "members sent",
 		"dlq: dead letters: 1 produced",
 		"1 dead letter in dlq.demo", "__dlq.errors.offset=4", "The audit log is right"} {
 		if !strings.Contains(b.String(), want) {

@@ -61,7 +61,7 @@ func TestTable(t *testing.T) {
 		b.WriteString(l.render(false, 100) + "\n")
 	}
 
-	for _, want := range []string{"consumer asked │ broker response │",
+	for _, want := range []string{"consumer sent │ broker response │",
 		"accept         │ ok              │  1,234,567 │", "release        │ unknown         │          2 │",
 		"reject         │ ok "} {
 		if !strings.Contains(b.String(), want) {

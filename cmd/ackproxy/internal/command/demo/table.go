@@ -75,7 +75,7 @@ func verdictLabel(verdict string) string { return cmp.Or(verdictLabels[verdict],
 func ackTable(counts map[row]int64, maxBarWidth int, g glyphs) []line {
 	columns := []column{
 		{title: "topic"},
-		{title: "consumer asked"},
+		{title: "consumer sent"},
 		{title: "broker response"},
 		{title: "ShareFetch", right: true},
 		{title: "ShareAcknowledge", right: true},

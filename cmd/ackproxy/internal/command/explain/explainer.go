@@ -105,7 +105,7 @@ func (e *explainer) brokerAccessHint(topic string) error {
 	switch {
 	case e.records == nil:
 		return errors.New(
-			"the brokers of the record can tell more: name them with --bootstrap-server or --command-config")
+			"to look the record up in its topic, add --bootstrap-server or --command-config")
 	case errors.Is(e.sourceErr, kerr.UnknownTopicOrPartition):
 		return fmt.Errorf("the brokers have no topic %s (if it is on another cluster, name that with --upstream)",
 			term.Visible(topic))

@@ -50,7 +50,7 @@ var known = map[string]struct {
 	}, "archived by the broker at the delivery limit", "Lost", "assumed"},
 	"at an assumed limit": {func(a, _ *logtest.Consumer) {
 		releases(a, 5)
-	}, "waiting for redelivery or archived, depending on the delivery limit (archived if the limit is 5, as assumed)",
+	}, "waiting for redelivery or archived, depending on the delivery limit (archived with a limit of 5, which ackproxy assumes)",
 		"", "Lost"},
 	"below an assumed limit": {func(a, _ *logtest.Consumer) {
 		releases(a, 2)
@@ -64,7 +64,7 @@ var known = map[string]struct {
 		releases(a, 5)
 		b.Group = "h"
 		b.Deliver(7, 9, 9, 6)
-	}, "waiting for redelivery or archived, depending on the delivery limit (archived if the limit is 5, as assumed)",
+	}, "waiting for redelivery or archived, depending on the delivery limit (archived with a limit of 5, which ackproxy assumes)",
 		"", ""},
 	"the log begins after the last Release": {func(a, _ *logtest.Consumer) {
 		a.Limit, a.LimitSource = 2, "broker"
@@ -219,7 +219,7 @@ var known = map[string]struct {
 			a.Line("share.ack", float64(at),
 				`"ack":{"asked":[{"first":0,"last":0,"type":"release"}],"forwarded":"same"},`+logtest.Accepted)
 		}
-	}, "waiting for redelivery or archived, depending on the delivery limit (archived if the limit is 5, as assumed)",
+	}, "waiting for redelivery or archived, depending on the delivery limit (archived with a limit of 5, which ackproxy assumes)",
 		"Delivered 5 times", "sent a late"},
 }
 

@@ -24,9 +24,9 @@ func outageWithDeadLetters() *logtest.Log {
 
 func TestMissingRulesFileIsNamedBeforeTheCommand(t *testing.T) {
 	for control, want := range map[string]string{
-		`"kind":"status","status":{"rules":[]}`: "ackproxy.io/rules.",
-		`"kind":"rules","file":""`:              "ackproxy.io/rules.",
-		`"kind":"rules","file":"rules.yaml"`:    "add --configmap NAMESPACE/NAME or --rules FILE.",
+		`"kind":"status","status":{"rules":[]}`: "ackproxy.io/rules instead.",
+		`"kind":"rules","file":""`:              "ackproxy.io/rules instead.",
+		`"kind":"rules","file":"rules.yaml"`:    "--configmap NAMESPACE/NAME or --rules FILE.",
 	} {
 		l := outageWithDeadLetters()
 		l.Control("pod-a", 0, control)

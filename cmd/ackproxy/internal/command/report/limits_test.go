@@ -31,8 +31,8 @@ func TestReportBeginsWithAPause(t *testing.T) {
 			t.Errorf("%q: want it to begin with %q:\n%s", flags, first, r.Out)
 		}
 		for _, want := range []string{"limited (rule database-down)", "Backlog     Paused or limited  See LIMITED.",
-			"seconds paused: rule database-down",
-			"To lift the limit: ackproxy rules remove database-down"} {
+			"seconds with deliveries paused: rule database-down",
+			"To undo the rule: ackproxy rules remove database-down"} {
 			if !strings.Contains(r.Out, want) {
 				t.Errorf("%q: want %q in\n%s", flags, want, r.Out)
 			}

@@ -33,7 +33,7 @@ const (
 	maxLimitsShown = 5
 	indent         = "  "
 
-	rulesFileHint = "Run commands that change rules on the proxy's host, or add --configmap NAMESPACE/NAME or " +
+	rulesFileHint = "Run rule changes on the proxy's host, or name the rules with --configmap NAMESPACE/NAME or " +
 		"--rules FILE."
 )
 
@@ -414,7 +414,7 @@ func (p *printer) printFinding(f *finding) {
 		}
 	}
 	p.printRuleEditCommand("Fix", f.Command, f)
-	p.printRuleEditCommand("To lift the limit", f.End, f)
+	p.printRuleEditCommand("To undo the rule", f.End, f)
 	for _, command := range append([]string{f.Next}, f.otherNext...) {
 		p.printCommand("Inspect", command)
 	}

@@ -35,9 +35,10 @@ func MissingPrerequisite(f *findings.Finding) string {
 	if len(f.NoRulesFile) == 0 {
 		return ""
 	}
-	return "The command needs a rules file, which is missing on " + english.NamedList("proxy", f.NoRulesFile, 3) +
-		`. Write "rules: []" or the inline rules into a file, and restart the proxy with --rules FILE. ` +
-		"A pod needs the annotation ackproxy.io/rules."
+	return "The command works only after you give " + english.NamedList("proxy", f.NoRulesFile, 3) + " a rules file. " +
+		`Create a file with the rules from the proxy's configuration, or with "rules: []" if there are none, and ` +
+		"restart the proxy with --rules FILE. In Kubernetes, name a ConfigMap in the pod's annotation " +
+		"ackproxy.io/rules instead."
 }
 
 // EndCommand returns the command that ends the rule of an active limit, or nothing.

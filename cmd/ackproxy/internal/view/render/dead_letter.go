@@ -49,8 +49,8 @@ func (w *storyWriter) writeDLQInspectCommand() {
 
 	if w.clusterFlags == nil && !isDemo(s) && !suggest.ViaKubectl() {
 		w.writeWrapped(0, term.Plain, "",
-			"If the brokers need authentication, or the policy writes to another cluster, pass the proxy's "+
-				"configuration with -c instead.")
+			"If the brokers need authentication, or the dead letters are on another cluster, replace the broker's "+
+				"address with -c and the proxy's configuration file.")
 	}
 	if s.DeadLetter.State == event.LetterSpooled {
 		w.writeWrapped(0, term.Plain, "", "While the dead letter is in the spool, it exists only on the proxy's host.")

@@ -148,6 +148,10 @@ func summarizeStory(s *story.Story) string {
 	first := s.Events[0].At()
 	last := s.Events[len(s.Events)-1].At()
 	n := len(s.Deliveries)
+	if n > 0 && !s.Deliveries[0].At.IsZero() && s.Deliveries[0].At.Before(first) { // only its acknowledgement is logged
+		first = s.Deliveries[0].At
+	}
+
 	times := fmt.Sprintf("Delivered %d times", n)
 	if s.Last.Count > n {
 		times = fmt.Sprintf("Delivered %d times. The audit log has %d of these deliveries", s.Last.Count, n)
@@ -157,10 +161,21 @@ func summarizeStory(s *story.Story) string {
 
 	text := times + ", to " + describeRecipients(s.Deliveries) + elapsedClause(first, last)
 	if s.ByClock {
-		text += ". The delivery counts do not show the order of the deliveries, so they are ordered by the proxies' " +
-			"clocks"
+		text += ". The deliveries are sorted by the proxies' clocks, because their delivery counts do not rise steadily"
+	}
+	if hasRepeatedCount(s.Deliveries) {
+		text += ". Kafka repeats a delivery count after a leader change, or after a reset of the group's offsets"
 	}
 	return text + "."
+}
+
+func hasRepeatedCount(deliveries []*story.Delivery) bool {
+	for i := 1; i < len(deliveries); i++ {
+		if count := deliveries[i].Count; count > 0 && count <= deliveries[i-1].Count {
+			return true
+		}
+	}
+	return false
 }
 
 // writeTimeline writes the deliveries in their order, each with its steps. A member can still acknowledge a record when

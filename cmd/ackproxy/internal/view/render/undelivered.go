@@ -234,7 +234,7 @@ func describeGroupProgress(u *story.Undelivered) (sentences []string) {
 
 // describePossibleSkipCauses names the ways in which a group gets beyond a record without an event about it.
 func describePossibleSkipCauses(u *story.Undelivered) []string {
-	unseen := "a member received the record without going through these proxies, or while they wrote to another log"
+	unseen := "a consumer received the record without the proxy, or through a proxy whose log is not included"
 	if len(u.Gaps) > 0 {
 		unseen = "its audit events are missing from the log, or " + unseen
 	}

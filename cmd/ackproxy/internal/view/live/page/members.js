@@ -104,6 +104,6 @@ export function showMembers(all, notes, filter, sort) {
   rows.sort((a, b) => sortValue(b, sort) - sortValue(a, sort) || Number(b.named) - Number(a.named) || byName(a, b));
   const count = rows.length < all.members ? `${number(rows.length)} of ${number(all.members)}` : number(all.members);
   const removed = all.rows.reduce((sum, group) => sum + (group.removed ?? 0), 0);
-  fill($('members-total'), { total: count + (removed ? ` (${number(removed)} removed)` : '') + (all.omitted ? '; search to see the others' : '') });
+  fill($('members-total'), { total: count + (removed ? ` (${number(removed)} of them removed)` : '') + (all.omitted ? '; search to see the others' : '') });
   repeat($('member-rows'), 't-member', rows, (/** @type {HTMLElement} */ node, /** @type {Row} */ member) => showMember(node, member, filter));
 }

@@ -103,7 +103,7 @@ export function showSummary(summary, members) {
   const own = members.rows.find(row => row.group === summary.group);
   const { fields } = fill($('summary'), {
     name: short(summary.group, 14),
-    members: own ? `${plural(own.members, 'member')}${own.removed ? ` (${number(own.removed)} removed)` : ''}, ${plural(own.held, 'record')} in flight` : 'no member has received records recently',
+    members: own ? `${plural(own.members, 'member')}${own.removed ? ` (${number(own.removed)} of them removed)` : ''}, ${plural(own.held, 'record')} in flight` : 'no member has received records recently',
     lag: summary.lag === undefined ? 'not known' : number(summary.lag),
     lag_remark: lagRemark(summary),
     letters: lettersText(summary),
