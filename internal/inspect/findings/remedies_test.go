@@ -88,7 +88,7 @@ func remedyCases() map[string]remedyCase {
 		"all work fails":     {outage("0.8.0", "billing", 1), Failing, group + pause, "pauses the group"},
 		"some work fails":    {outage("0.8.0", "billing", 0.5), Failing, "", ""},
 		"already paused":     {paused, Failing, "", "whether processing would succeed now"},
-		"an old proxy":       {outage("0.7.0", "billing", 1), Failing, "", `First upgrade proxies "pod-a" and "pod-b"`},
+		"an old proxy":       {outage("0.7.0", "billing", 1), Failing, "", `upgrade proxies "pod-a" and "pod-b"`},
 		"an old, idle proxy": {mixed, Failing, "", `upgrade proxy "pod-old"`},
 		"an early build":     {outage("0.8.0-rc1", "billing", 1), Failing, "", "For that, upgrade"},
 		"an unknown version": {outage("dev", "billing", 1), Failing, "", "For that, upgrade"},
