@@ -27,6 +27,7 @@ func TestRecordsThatARestartMayHaveCost(t *testing.T) {
 	loseBroker := func(l *logtest.Log) {
 		l.Control("pod-a", 13, `"kind":"unreachable","reason":"one_broker","detail":"kafka-1.kafka:9092","from":`+l.Stamp(12))
 	}
+	closeLate := func(l *logtest.Log) { l.Member("pod-a").Close(24, logtest.Accepted) }
 	rotateOtherLog := func(l *logtest.Log) {
 		closeSession(l)
 		l.Member("pod-b").Requests(20, 22, 4, logtest.EmptyFetches)
@@ -45,6 +46,8 @@ func TestRecordsThatARestartMayHaveCost(t *testing.T) {
 		"a consumer is killed":         {killIdleMember, "latest", olderAndDuring, 3, "[0] 2 [] []"},
 		"a broker is down":             {loseBroker, "latest", olderAndDuring, 3, "[0] 2 [] []"},
 		"another log begins later":     {rotateOtherLog, "latest", olderAndDuring, 3, noRisk},
+		"the restart is far later":     {closeLate, "latest", olderAndDuring, 3, "[] 0 [] [0]"},
+		"a late restart skips":         {closeLate, "latest", []float64{2, 24.2, 24.4, 24.8}, 3, "[0] 2 [] []"},
 		"nothing has come since":       {closeSession, "latest", olderAndDuring, -1, "[] 0 [0] []"},
 		"a restart without a skip":     {replacePod, "latest", olderAndDuring, 1, noRisk},
 		"the records are older":        {closeSession, "latest", []float64{1, 2, 3, 24}, 3, noRisk},
@@ -78,6 +81,19 @@ func TestUnloggedMemberMayHaveTheRecordsOfARestart(t *testing.T) {
 	v, _ := viewWithTimes(t, l, "latest", 4, 2, 13, 15, 24)
 	g := v.Brokers.Groups["billing"]
 	g.Members = append(g.Members, sharelag.Member{ID: "direct", Assigned: map[string][]int32{"orders": {0}}})
+	if got, want := describeRisk(v), "[] 0 [] [0]"; got != want {
+		t.Errorf("the risk is %s, want %s", got, want)
+	}
+}
+
+func TestMemberThatHasLeftUnseenOffsetsMayHaveTheRecordsOfARestart(t *testing.T) {
+	l := atWorkFrom10()
+	m := l.Member("pod-a")
+	m.Close(12, logtest.Accepted)
+	m.Deliver(25, 3, 3, 1).Ack(26, "accept")
+	m.Deliver(30, 5, 5, 1).Ack(31, "accept")
+
+	v, _ := viewWithTimes(t, l, "latest", 6, 2, 13, 15, 24, 27, 29)
 	if got, want := describeRisk(v), "[] 0 [] [0]"; got != want {
 		t.Errorf("the risk is %s, want %s", got, want)
 	}
