@@ -84,6 +84,7 @@ func pictureOfIncident(t *testing.T) {
 	do(t, ctx, chromedp.Reload())
 	awaitGroup(t, ctx, "payouts")
 	until[bool](t, ctx, `document.querySelector('#groups-title').textContent.includes('10 of 25 with findings')`)
+	until[bool](t, ctx, `document.body.textContent.includes('has paused group')`)
 	savePicture(t, ctx, "live-groups")
 	do(t, ctx, chromedp.SendKeys("#filter", healthyGroup+"\r"))
 	awaitGroup(t, ctx, healthyGroup)
