@@ -35,3 +35,15 @@ func TestInjectRefusesATokenThatNothingMounts(t *testing.T) {
 		})
 	}
 }
+
+func TestInjectRefusesAnOperatorTokenOfASharedAccount(t *testing.T) {
+	for _, account := range []string{"", "default", "reader"} {
+		t.Run("account="+account, func(t *testing.T) {
+			t.Parallel()
+			_, diag, err := injected(t, "--values", identityValues, "--set", "operator.serviceAccountName="+account)
+			if want := "set operator.serviceAccountName"; err == nil || !strings.Contains(diag, want) {
+				t.Errorf("got %v and %q, want the error %q", err, diag, want)
+			}
+		})
+	}
+}

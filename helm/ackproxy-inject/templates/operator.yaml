@@ -12,6 +12,9 @@
 {{- if and $operator.secret (has $operator.secret $others) }}
 {{- fail "operator.secret is also given to the sidecars or the web UI: create a Secret for the operator alone" }}
 {{- end }}
+{{- if and $audience (has ($operator.serviceAccountName | default "default") (list "default" $live.serviceAccountName)) }}
+{{- fail "operator.kafkaClient.tokenAudience would give the operator's ACLs to other pods: set operator.serviceAccountName to a service account that no other pod uses" }}
+{{- end }}
 {{- $ca := include "inject.ca" (dict "ca" $operator.ca "optional" true) | fromJson }}
 {{- $own := merge (deepCopy ($operator.cluster | default dict)) (and $ca (dict "tls" (dict "ca" $ca.path))) }}
 {{- include "inject.checkIdentity" (dict "settings" $own "audience" $audience "at" "operator.kafkaClient") }}
