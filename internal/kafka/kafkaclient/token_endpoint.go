@@ -162,8 +162,10 @@ func isRefusal(err error) bool {
 func (e *tokenEndpoint) explainFailure(err error, secret string) error {
 	// The error's text has the whole body, which may repeat the secret
 	if refused, ok := errors.AsType[*oauth2.RetrieveError](err); ok {
-		text := fmt.Sprintf("status %d, error %q", refused.Response.StatusCode,
-			printableErrorCode(refused.ErrorCode, secret))
+		text := fmt.Sprintf("status %d", refused.Response.StatusCode)
+		if refused.ErrorCode != "" {
+			text += fmt.Sprintf(", error %q", printableErrorCode(refused.ErrorCode, secret))
+		}
 		if e.authStyle == assertionInForm {
 			text += explainRefusedAssertion(refused, secret)
 		}
