@@ -154,9 +154,9 @@ func checkRuleIsInformation(t *testing.T, ctx context.Context) {
 
 // tableSums adds up the rows of the table that a message of the server has. Rows by partition repeat those by pod.
 const tableSums = `[...document.querySelectorAll('#series-rows > *')].reduce((sums, { item }) => {
-	const name = { 'lag/beyond the log': 'backlog (at least)', 'lag/now': 'lag now' }[item.name + '/' +
+	const name = { 'lag/beyond the log': 'lag (estimated minimum)', 'lag/now': 'lag now' }[item.name + '/' +
 		item.detail] ?? item.name;
-	if (name !== 'backlog (at least)' && name !== 'lag now' && item.by === 'partition') return sums;
+	if (name !== 'lag (estimated minimum)' && name !== 'lag now' && item.by === 'partition') return sums;
 	sums[name] = item.values.map((n, i) => (sums[name]?.[i] ?? 0) + (n ?? 0));
 	return sums;
 }, {})`
@@ -175,7 +175,7 @@ func checkChart(t *testing.T, ctx context.Context) {
 		do(t, ctx, chromedp.MouseClickXY(at[0], at[1]), chromedp.MouseEvent("mouseMoved", at[0], at[1]))
 		shown := eval(t, ctx, chromedp.Evaluate[map[string]int64](
 			`Object.fromEntries([...document.querySelectorAll('#chart-values b')].map(b => [b.previousElementSibling.textContent, +b.textContent.replaceAll(',', '')]))`))
-		for _, name := range []string{"accepted", "released", "rejected", "backlog (at least)", "lag now"} {
+		for _, name := range []string{"accepted", "released", "rejected", "lag (estimated minimum)", "lag now"} {
 			if len(table[name]) != len(centres) {
 				t.Fatalf("the table has %v for %s, want a value in each column", table[name], name)
 			}

@@ -117,8 +117,8 @@ func findStuckDeadLetters(v *ledger.View, t *ledger.Topic, waiting int64) []Find
 		f.addEvidence("Other proxies have no trouble writing dead letters, so look for the cause on this proxy.")
 	}
 
-	f.Urgent = "Do not delete the proxy's pod, spool or disk: these dead letters exist nowhere else."
-	f.Advice = f.Urgent + " The proxy's log says why the dead letters are waiting. " +
+	f.Urgent = "Do not delete the proxy's pod, spool or disk: it may have the only copy of these dead letters."
+	f.Advice = f.Urgent + " The proxy's own log (stderr) says why the dead letters are waiting. " +
 		"To check the dead-letter topic, run ackproxy validate --online."
 	return []Finding{f.withCause(CauseDeadLetterTopic, waiting)}
 }

@@ -135,7 +135,7 @@ func newLockTooShortFinding(v *ledger.View, t *ledger.Topic, total *ledger.Cell,
 	}
 
 	if isWorkInBulk(v, t, late) {
-		f.addEvidence("Far smaller batches took about as long as large ones, so a batch size limit would not help.")
+		f.addEvidence("The hold time hardly depends on the size of the batch, so a batch size limit would not help.")
 	}
 	f.Evidence = append(f.Evidence, describeLatestRefusedAck(t, v.From)...)
 	if lockWasRaised(t, latest) {

@@ -23,7 +23,7 @@ func listed(pod string, topics ...string) sharelag.Member {
 // pod-0 stands out in orders.
 func TestTakeOutLeavesEachTopicAReader(t *testing.T) {
 	t.Parallel()
-	const suggested, noMailReader = "removes the client from the group", `no other member is known to read topic "mail"`
+	const suggested, noMailReader = "removes it from the group", `no other member that is still reading topic "mail"`
 	for name, c := range map[string]struct {
 		mailReaders, takenOut []string
 		members               []sharelag.Member // nil if the brokers were not asked
@@ -38,7 +38,7 @@ func TestTakeOutLeavesEachTopicAReader(t *testing.T) {
 		},
 		"all peers are taken out": {
 			takenOut: []string{"pod-1", "pod-2"},
-			want:     `no other member is known to read topic "orders"`,
+			want:     `no other member that is still reading topic "orders"`,
 		},
 		"only the brokers know of mail": {
 			members: []sharelag.Member{listed("pod-0", "orders", "mail"), listed("pod-1", "orders")},
@@ -129,7 +129,7 @@ func TestOutlierWhosePeersHaveStopped(t *testing.T) {
 	t.Parallel()
 	for releases, want := range map[float64]string{
 		1:   "pauses the group",
-		0.5: `no other member is known to read topic "orders"`,
+		0.5: `no other member that is still reading topic "orders"`,
 	} {
 		l, w := &Log{Version: "0.8.0"}, newTraffic(1)
 		w.work(l.Member("pod-1"), 0, 100, 2, 10, 0)

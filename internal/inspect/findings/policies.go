@@ -54,7 +54,7 @@ func policyNotes(
 		text := fmt.Sprintf("%s %s %s in %s", who, action, english.GroupedCount(c.Records, "record"), place)
 		if c.Action == "failed" {
 			text += ", so its on_failure setting applied. If that is respond or close, ackproxy then pauses the " +
-				"deliveries. The proxy's log says why the policy failed"
+				"deliveries. The proxy's own log (stderr) says why the policy failed"
 		}
 		notes = append(notes, joinSentences(text+".", formatRuleNote(noteOf(c.Policy, c.Rule))))
 	}

@@ -166,7 +166,8 @@ func newLostOrRepeatedFinding(
 	}
 
 	if f.Causes[ledger.CauseAcceptedLate] > 0 {
-		f.Advice += " The replay skips the records with a late Accept, because a consumer has already processed them."
+		f.Advice += " Records with a late Accept need no replay, because a consumer has already processed them. The " +
+			"replay command skips them."
 	}
 	if f.Causes[ledger.CauseTopicDeleted] > 0 {
 		f.Basis = Inferred
@@ -179,8 +180,9 @@ func newLostOrRepeatedFinding(
 
 	if all.AssumedLimit > 0 {
 		f.Evidence = append(f.Evidence,
-			fmt.Sprintf("This assumes a delivery limit of %d. With a higher limit, the records are still waiting, "+
-				"so check the group's share.delivery.count.limit before you replay them. To tell ackproxy the "+
+			fmt.Sprintf("This assumes a delivery limit of %d. With a higher limit, the records that are listed as "+
+				"archived at the limit are still waiting. Check the group's share.delivery.count.limit before you "+
+				"replay those. To tell ackproxy the "+
 				"limit, set audit.delivery_limits in its configuration.",
 				all.AssumedLimit))
 	}

@@ -101,7 +101,7 @@ func remedyCases() map[string]remedyCase {
 		"late batches": {lateBatches(), LockTooShort, group + `}, do: {max_records: 50}}`, "need no redeploy"},
 
 		"a sidecar": {badPod(func(int, *Consumer) {}), Outlier, group + `, proxy: "pod-0"` + pause,
-			"removes the client from the group"},
+			"removes it from the group"},
 		"a sidecar of several clients": {badPod(func(i int, m *Consumer) {
 			m.Proxy = fmt.Sprint("pod-", i/2)
 			m.Client = fmt.Sprint("worker-", i%2)

@@ -31,7 +31,7 @@ func (a *Analyzer) Series(group string) *timeline.Series {
 
 	if slices.ContainsFunc(s.Rows, func(r timeline.Row) bool { return r.Is(timeline.EmptyFetches) }) {
 		s.Context = append(s.Context,
-			"The row of empty fetches counts only members that got no record for 10 s, and can be a minute behind.")
+			"Empty fetches are counted only for idle members (no record for 10 s). The count can be a minute behind.")
 	}
 
 	clients := groupedNames{}

@@ -41,10 +41,10 @@ type measureDetail struct {
 
 var rowTitles = map[measureDetail]string{
 	{measure: Lag, detail: LagNow}:                        "lag now",
-	{measure: Lag, detail: LagBeyondLog}:                  "backlog (at least)",
+	{measure: Lag, detail: LagBeyondLog}:                  "lag (estimated minimum)",
 	{measure: LockEnded, detail: event.ReasonLockTimeout}: "lock expired",
 	{measure: MedianResponse, detail: WithFetch}:          "median response to fetches with acks, ms",
-	{measure: MedianResponse, detail: WithPolicies}:       "median ack response after a rule or dlq, ms",
+	{measure: MedianResponse, detail: WithPolicies}:       "median ack response if a policy acted, ms",
 	{measure: Proxy, detail: event.KindRules}:             "proxy loaded its rules",
 	{measure: Proxy, detail: event.KindStart}:             "proxy started",
 	{measure: Proxy, detail: event.KindStop}:              "proxy stopped",

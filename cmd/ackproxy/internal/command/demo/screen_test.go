@@ -62,8 +62,8 @@ func TestTable(t *testing.T) {
 	}
 
 	for _, want := range []string{"consumer sent │ broker response │",
-		"accept         │ ok              │  1,234,567 │", "release        │ unknown         │          2 │",
-		"reject         │ ok "} {
+		"accept        │ ok              │  1,234,567 │", "release       │ unknown         │          2 │",
+		"reject        │ ok "} {
 		if !strings.Contains(b.String(), want) {
 			t.Errorf("no %q in\n%s", want, &b)
 		}

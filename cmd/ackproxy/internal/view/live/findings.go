@@ -359,6 +359,10 @@ func findingNote(f *findings.Finding, target remedy.Target) Note {
 		LimitID:     f.LimitID,
 		Explanation: f.Advice,
 	}
+	if n.Command != "" && f.Remedy != nil {
+		n.Effect = f.Remedy.Effect
+		n.OtherAdvice = f.AdviceBesideRemedy
+	}
 
 	for _, reason := range []ledger.Cause{event.ReasonRule, event.ReasonEasing} {
 		if _, deliberate := f.Causes[reason]; deliberate && f.Kind == findings.Limited {

@@ -61,6 +61,10 @@ type Note struct {
 	Command     string `json:"command,omitempty"`     // applies the advice
 	EndCommand  string `json:"end_command,omitempty"` // lifts a limit
 	Needs       string `json:"needs,omitempty"`       // what is missing before those commands can work
+
+	// With a Command, Explanation has these two parts.
+	Effect      string `json:"effect,omitempty"`       // what the command does
+	OtherAdvice string `json:"other_advice,omitempty"` // the rest
 }
 
 // ChaosNote returns the note for a scenario that is armed until a time.

@@ -245,7 +245,7 @@ func (v *viewer) addPerSecondParts(parts map[string]any, m *model, now time.Time
 	notes = slices.DeleteFunc(notes, func(n Note) bool { return n.Group != "" && v.hidesGroup(n.Group) })
 	for i := range notes {
 		for _, text := range []*string{&notes[i].Text, &notes[i].Lead, &notes[i].Details, &notes[i].Advice,
-			&notes[i].Explanation} {
+			&notes[i].Explanation, &notes[i].Effect, &notes[i].OtherAdvice} {
 			*text = suggest.InSentence(*text)
 		}
 	}

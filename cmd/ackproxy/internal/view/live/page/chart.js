@@ -260,7 +260,7 @@ function describe(of, column) {
   return [
     h('p.quiet', `${clock(start)} to ${clock(end)}`),
     ...OUTCOMES.flatMap(name => row(name === 'expired' ? 'lock expired' : name, of[name]?.[column] ?? 0)),
-    ...row('backlog (at least)', of.waiting?.[column]),
+    ...row('lag (estimated minimum)', of.waiting?.[column]),
     ...row('lag', of.lag_lines?.flat().findLast(({ at }) => start <= at && at < start + of.step)?.lag),
     ...row('lag now', of.lag_now?.[column]),
     ...(of.bands ?? []).filter(band => band.from < end && (band.to ?? end) > start).map(band => h('p.quiet', short(band.label, 24))),

@@ -96,16 +96,17 @@ const INFERRED = 'This finding is inferred: the audit log suggests it, but does 
 function showNote(node, note, text, time, proxy) {
   const refusal = note.refused && `The broker refused the latest of these requests with ${note.error}.`;
   const evidence = [note.details, refusal, ...note.evidence ?? [], note.basis === 'inferred' && INFERRED].filter(Boolean);
-  const unfolds = evidence.length > 0 || Boolean(note.explanation || placeOf(note));
+  const advice = note.effect ? note.other_advice : note.explanation; // the effect stands beside its command
+  const unfolds = evidence.length > 0 || Boolean(advice || placeOf(note));
   const command = note.command ?? note.end_command ?? '';
-  const purpose = (note.command ? 'Suggested mitigation' : 'To remove that rule') + whereToRun(proxy);
+  const purpose = (note.command ? note.effect ?? 'Suggested mitigation' : 'To remove that rule') + whereToRun(proxy);
   const needs = note.needs ? `${note.needs} ` : '';
   const details = node.querySelector('details'), identity = `${note.kind} ${note.topic} ${note.client_id} ${note.since}`;
   if (node.identity !== identity) details.open = false;
   node.identity = identity;
   if (node.fields?.command.textContent !== command) fill(node, { copy: 'Copy' });
   fill(node, { time, command });
-  fillSentences(node, { text: unfolds ? text : '', plain: unfolds ? '' : text + (time && ` (${time})`), advice: note.explanation ?? '', purpose: needs + purpose });
+  fillSentences(node, { text: unfolds ? text : '', plain: unfolds ? '' : text + (time && ` (${time})`), advice: advice ?? '', purpose: needs + purpose });
   repeat(details.querySelector('ul'), 't-evidence', evidence, say);
   details.hidden = !unfolds;
   node.querySelector('.place').hidden = !placeOf(note);

@@ -42,7 +42,7 @@ export class Story {
       where,
       h(`p.state.${answer.state}`, answer.state === 'acquired' ? ['held by client ', h('code.name', short(deliveries.at(-1).client_id))] : prose(says)),
       h('ol', deliveries.map(delivery => delivery.omitted ? omitted(delivery) : this.delivery(delivery, badge, json.proxies.length > 1)), h('li.next', h('p', brief(next)))),
-      answer.limits?.length > 0 && h('div.missing', h('b', "Limits on the group's deliveries"), answer.limits.map(limit => h('p', prose(limit.text)))),
+      answer.limits?.length > 0 && h('div.missing', h('b', "Pauses and rate limits on this group"), answer.limits.map(limit => h('p', prose(limit.text)))),
       missing.length > 0 && h('div.missing', h('b', 'Missing from the audit log'), missing.map(text => h('p', prose(text)))),
       h('p.quiet.missing', prose(coverage)),
       command,
