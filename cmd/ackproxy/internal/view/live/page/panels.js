@@ -99,7 +99,8 @@ function showNote(node, note, text, time, proxy) {
   const advice = note.effect ? note.other_advice : note.explanation; // the effect stands beside its command
   const unfolds = evidence.length > 0 || Boolean(advice || placeOf(note));
   const command = note.command ?? note.end_command ?? '';
-  const purpose = (note.command ? note.effect ?? 'Suggested mitigation' : 'To remove that rule') + whereToRun(proxy);
+  const mitigation = note.effect ? `${note.effect} Command` : 'Suggested mitigation';
+  const purpose = (note.command ? mitigation : 'To remove that rule') + whereToRun(proxy);
   const needs = note.needs ? `${note.needs} ` : '';
   const details = node.querySelector('details'), identity = `${note.kind} ${note.topic} ${note.client_id} ${note.since}`;
   if (node.identity !== identity) details.open = false;
