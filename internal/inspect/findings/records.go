@@ -166,8 +166,8 @@ func newLostOrRepeatedFinding(
 	}
 
 	if f.Causes[ledger.CauseAcceptedLate] > 0 {
-		f.Advice += " Records with a late Accept need no replay, because a consumer has already processed them. The " +
-			"replay command skips them."
+		f.Advice = "Records with a late Accept need no replay, because a consumer has already processed them. The " +
+			"replay command skips them. " + f.Advice
 	}
 	if f.Causes[ledger.CauseTopicDeleted] > 0 {
 		f.Basis = Inferred
@@ -209,8 +209,9 @@ func describeDiscardedOrReplayedLosses(v *ledger.View, t *ledger.Topic) (sentenc
 
 func replayAdvice(v *ledger.View) string {
 	const advice = "You can replay the records until the topic's retention removes them. A replay writes them to " +
-		"their topic again, so every group that reads the topic gets them. Some records may already have been " +
-		"processed, and would be processed twice."
+		"their topic again, so every group that reads the topic gets them. Only a record's last delivery counts " +
+		"here, so it may have been processed earlier, for example before an offset reset. If processing it " +
+		"twice is harmful, check it with ackproxy explain first."
 	const unknown = " This report cannot see whether someone has already replayed them, because "
 	switch {
 	case v.KnowsReplays():

@@ -354,7 +354,7 @@ func (p *printer) printScreenFinding(f *finding, l layout, printed map[string]bo
 	}
 
 	if isNew(f.End) {
-		p.printCommand("To undo the rule", f.End)
+		p.printCommand("To undo the rule, once its cause is gone", f.End)
 	}
 	if !l.crowded && isNew(strings.Join(f.Replay, "\n")) {
 		p.printReplayCommands(f.Replay)

@@ -33,8 +33,9 @@ const (
 	maxLimitsShown = 5
 	indent         = "  "
 
-	rulesFileHint = "Run rule changes on the proxy's host, or name the rules with --configmap NAMESPACE/NAME or " +
-		"--rules FILE."
+	rulesFileHint = "Commands that pause or limit consumers edit the proxy's rules file. Run them on the proxy's " +
+		"host, or add --configmap " +
+		"NAMESPACE/NAME or --rules FILE."
 )
 
 // printer writes a report for a person.
@@ -414,7 +415,7 @@ func (p *printer) printFinding(f *finding) {
 		}
 	}
 	p.printRuleEditCommand("Fix", f.Command, f)
-	p.printRuleEditCommand("To undo the rule", f.End, f)
+	p.printRuleEditCommand("To undo the rule, once its cause is gone", f.End, f)
 	for _, command := range append([]string{f.Next}, f.otherNext...) {
 		p.printCommand("Inspect", command)
 	}
