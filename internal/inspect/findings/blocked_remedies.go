@@ -84,14 +84,12 @@ func suggestRejectRule(f *Finding, proxy *ledger.Stream) {
 		deadLetterNote = "The client's proxy has no dlq policy for Rejects, so the record would get no dead letter."
 	}
 
-	effect := "The command below adds a rule as a dry run, which changes nothing yet. "
+	effect := "The command below adds a dry-run rule, which changes nothing. "
 	if f.Basis == Inferred {
-		effect += "Remove dry_run only if the partition's lag is growing, which shows that this record is holding " +
-			"up others. "
+		effect += "Keep dry_run until you know that this record holds up others. "
 	}
-	effect += "If you remove dry_run, the rule turns the client's next lock renewal into a Reject of the record, " +
-		"which unblocks the partition. " + deadLetterNote +
-		" The consumer may still be processing the record, and the rule does not stop that. " + renewingMemberAdvice
+	effect += "Without dry_run, the rule rejects the record at its next lock renewal, which unblocks the partition. " +
+		deadLetterNote + " The rule does not stop the consumer's work on the record. " + renewingMemberAdvice
 
 	unique := uint16(crc32.ChecksumIEEE([]byte(f.Group + "/" + f.Topic))) // several groups may be stuck on one record
 	rule := fmt.Sprintf("{name: skip-%d-%d-%04x, match: {group: %q, topic: %q, partitions: [%[1]d], offsets: %[2]d, type: renew}, do: {change: reject}, dry_run: true}",

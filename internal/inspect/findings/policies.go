@@ -62,8 +62,7 @@ func policyNotes(
 	return notes
 }
 
-const renewingMemberAdvice = "A Java consumer fetches no new records while it is renewing a lock, so it may need a " +
-	"restart."
+const renewingMemberAdvice = "A Java consumer fetches nothing while it renews a lock, so it may need a restart."
 
 // settledRenewNotes names the members that have renewed a settled record within the last lock of their log.
 func settledRenewNotes(v *ledger.View) (notes []string) {

@@ -37,7 +37,7 @@ func TestRuleForABlockedPartition(t *testing.T) {
 		l.Control("pod-a", 0, start)
 		found := blockedBesideAPeer(&l, `a"}, #\`)
 		if len(found) != 1 || !strings.Contains(found[0].Advice, want) ||
-			!strings.Contains(found[0].Advice, "may still be processing the record") {
+			!strings.Contains(found[0].Advice, "does not stop the consumer's work") {
 			t.Fatalf("%s: got %+v, want one finding that advises %q and warns of work under way", start, found, want)
 		}
 

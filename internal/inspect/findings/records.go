@@ -209,9 +209,9 @@ func describeDiscardedOrReplayedLosses(v *ledger.View, t *ledger.Topic) (sentenc
 
 func replayAdvice(v *ledger.View) string {
 	const advice = "You can replay the records until the topic's retention removes them. A replay writes them to " +
-		"their topic again, so every group that reads the topic gets them. Only a record's last delivery counts " +
-		"here, so it may have been processed earlier, for example before an offset reset. If processing it " +
-		"twice is harmful, check it with ackproxy explain first."
+		"their topic again, so every group that reads the topic gets them. Some records may already have been " +
+		"processed, and would be processed twice: a consumer may have done the work without acknowledging it, " +
+		"or accepted the record before an offset reset. ackproxy explain shows a record's earlier deliveries."
 	const unknown = " This report cannot see whether someone has already replayed them, because "
 	switch {
 	case v.KnowsReplays():

@@ -30,7 +30,7 @@ const (
 // layout selects what a screen shows.
 type layout struct {
 	checks, evidence bool
-	crowded          bool // merge gaps, and leave out advice that is not urgent and the differing reasons of checks
+	crowded          bool // merge gaps, and leave out headings, advice that is not urgent and the differing reasons of checks
 	findings, notes  int
 }
 
@@ -138,6 +138,12 @@ func (s *screen) rankFindingsAndRemarks() {
 	}
 
 	for i := range s.Findings {
+		if !isRoutineAt(i) && s.Findings[i].MayBeOngoing() {
+			add(i)
+		}
+	}
+
+	for i := range s.Findings {
 		if !isRoutineAt(i) {
 			add(i)
 		}
@@ -214,7 +220,8 @@ func (p *printer) printScreenWithLayout(s *screen, l layout) {
 		if i == 0 || l.evidence {
 			fmt.Fprintln(p.w)
 		}
-		if i == 0 || hasEnded(f) != hasEnded(shown[i-1]) {
+		beginsPeriod := i == 0 || hasEnded(f) != hasEnded(shown[i-1])
+		if beginsPeriod && !l.crowded { // each ended finding says so itself
 			p.printPeriodHeading(f)
 		}
 		p.printScreenFinding(f, l, printed)

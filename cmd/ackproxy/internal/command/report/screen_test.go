@@ -60,6 +60,12 @@ func TestReportFitsOneScreen(t *testing.T) {
 				},
 			})
 		}, []string{"Raise the quota."}},
+		"an ongoing finding behind many ended ones": {"labels", func(d *document) {
+			ended := findings.Finding{Kind: findings.Slow, Text: "It was slow."}
+			ongoing := findings.Finding{Kind: findings.Slow, Text: "It is slow.", Ongoing: true}
+			d.Findings = append(d.Findings, slices.Repeat([]finding{{Finding: ended}}, 40)...)
+			d.Findings = append(d.Findings, finding{Finding: ongoing})
+		}, []string{"It is slow."}},
 		"a long name": {"labels", func(d *document) { d.Findings[0].Group = strings.Repeat("g", 249) }, nil},
 	} {
 		t.Run(name, func(t *testing.T) {

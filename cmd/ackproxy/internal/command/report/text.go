@@ -33,9 +33,7 @@ const (
 	maxLimitsShown = 5
 	indent         = "  "
 
-	rulesFileHint = "Commands that pause or limit consumers edit the proxy's rules file. Run them on the proxy's " +
-		"host, or add --configmap " +
-		"NAMESPACE/NAME or --rules FILE."
+	rulesFileHint = "Run such commands on the proxy's host, or add --configmap NAMESPACE/NAME or --rules FILE."
 )
 
 // printer writes a report for a person.
