@@ -165,6 +165,11 @@ func newLostOrRepeatedFinding(
 		f.Advice += " To keep rejected records in future, use ackproxy's dlq policy."
 	}
 
+	if latest := all.Latest; latest.Partition.HasRestartedCount(latest.Offset) {
+		f.Advice = fmt.Sprintf("These records may have been accepted earlier, and then need no replay: record "+
+			"%s had a first delivery twice, as after an offset reset. Check a few with ackproxy explain. %s",
+			latest.Partition.Record(latest.Offset), f.Advice)
+	}
 	if f.Causes[ledger.CauseAcceptedLate] > 0 {
 		f.Advice = "Records with a late Accept need no replay, because a consumer has already processed them. The " +
 			"replay command skips them. " + f.Advice
@@ -210,8 +215,7 @@ func describeDiscardedOrReplayedLosses(v *ledger.View, t *ledger.Topic) (sentenc
 func replayAdvice(v *ledger.View) string {
 	const advice = "You can replay the records until the topic's retention removes them. A replay writes them to " +
 		"their topic again, so every group that reads the topic gets them. Some records may already have been " +
-		"processed, and would be processed twice: a consumer may have done the work without acknowledging it, " +
-		"or accepted the record before an offset reset. ackproxy explain shows a record's earlier deliveries."
+		"processed, and would be processed twice."
 	const unknown = " This report cannot see whether someone has already replayed them, because "
 	switch {
 	case v.KnowsReplays():

@@ -356,3 +356,20 @@ func TestRandomLogs(t *testing.T) {
 		}
 	}
 }
+
+func TestLossAfterAResetWarnsOfTheEarlierAccept(t *testing.T) {
+	t.Parallel()
+	for _, wasAccepted := range []bool{true, false} {
+		l := new(Log)
+		m := l.Member("pod-a")
+		if wasAccepted {
+			m.Deliver(0, 0, 9, 1).Ack(1, "accept")
+		}
+		m.Deliver(100, 0, 9, 1).Ack(101, "reject")
+
+		lost := ofKind(reportOn(l.String(), ledger.Options{}, ledger.ExternalFacts{}), Lost)
+		if len(lost) != 1 || strings.Contains(lost[0].Advice, "may have been accepted earlier") != wasAccepted {
+			t.Errorf("accepted before: %t; got %+v", wasAccepted, lost)
+		}
+	}
+}

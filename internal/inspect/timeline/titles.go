@@ -49,7 +49,7 @@ var rowTitles = map[measureDetail]string{
 	{measure: Proxy, detail: event.KindStart}:             "proxy started",
 	{measure: Proxy, detail: event.KindStop}:              "proxy stopped",
 	{measure: MembersLeft, detail: LeftWithoutClose}:      "members that left without closing their session",
-	{measure: LongestResponse, detail: EmptyFetch}:        "longest wait for an empty fetch, ms",
+	{measure: LongestResponse, detail: EmptyFetch}:        "slowest response to an empty fetch, ms",
 }
 
 // title returns the name and the detail of a row for a person.
