@@ -18,8 +18,9 @@ func TestLimitOnALogThatWasNeverRotated(t *testing.T) {
 	t.Parallel()
 	const limit = 256 << 10
 	var history []byte
-	for len(history) < 4*limit {
-		history = fmt.Appendln(history, rand.Text())
+	for len(history) < 8*limit {
+		// Like events, the lines repeat some text. Go 1.27's gzip compresses purely random text unevenly.
+		history = fmt.Appendf(history, "{\"type\":\"ack\",\"member\":%q}\n", rand.Text())
 	}
 
 	for compress, decode := range map[string]func(io.Reader) (io.Reader, error){
