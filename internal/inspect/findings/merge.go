@@ -74,8 +74,8 @@ func GroupByTopic(all []Finding, indexes []int) (sets [][]int) {
 	return sets
 }
 
-// Merge returns one finding for a set from GroupByTopic. Its topic and its example are those of the first, and its
-// hedges those of the least certain.
+// Merge returns one finding for a set from GroupByTopic. It has the first finding's topic and example, and the
+// least certain finding's hedges.
 func Merge(all []Finding, set []int) Finding {
 	merged := all[set[0]]
 	if len(set) == 1 {

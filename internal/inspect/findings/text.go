@@ -28,7 +28,7 @@ func proxyNames(names []string) string { return english.NamedList("proxy", names
 
 func sortedKeys(set map[string]bool) []string { return slices.Sorted(maps.Keys(set)) }
 
-// bareName returns a name that stands without quotes: that of a record, a request or an error, or a name in a field.
+// bareName returns the unquoted name of a record, a request or an error, or a name in a field.
 // It is quoted only if it could pass for something else.
 func bareName(text string) string {
 	const longest = 300 // Kafka's own names have 249 characters at most

@@ -8,7 +8,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/testkit/logtest"
 )
 
-// In each case, the group works on partition 1 from the second 10 on. The times are those of the records of partition 0.
+// In each case, the group reads partition 1 from second 10 on. The times say when partition 0's records arrive.
 func TestRecordsThatARestartMayHaveCost(t *testing.T) {
 	const noRisk = "[] 0 [] []"
 	closeSession := func(l *logtest.Log) { l.Member("pod-a").Close(12, logtest.Accepted) }

@@ -108,7 +108,7 @@ type memberView struct {
 	Late    bool               `json:"late"`
 	Removed bool               `json:"removed,omitempty"` // a rule keeps it out of the group
 	Idle    int64              `json:"idle_ms"`           // time since its last event
-	Rates   map[string]float64 `json:"rates"`             // records a second
+	Rates   map[string]float64 `json:"rates"`             // records per second
 }
 
 // shouldShowMember reports whether a member still belongs on the page.
