@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"net"
 	"sync/atomic"
@@ -76,6 +77,13 @@ func NewFake(slowPart float64) (*Fake, error) {
 		if q := r.(*kmsg.ProduceRequest); q.Acks == -1 && q.TransactionID == nil && rand.Float64() < slowPart { // a redrive has transactions
 			c.SleepControl(func() { time.Sleep(slow) })
 		}
+		return nil, nil, false
+	})
+	// Unlike Kafka, the embedded broker omits the aborted transactions from a response that reaches MaxBytes. A redrive
+	// would then take the history of a killed run for committed. The limits of the partitions still apply.
+	c.ControlKey(int16(kmsg.Fetch), func(r kmsg.Request) (kmsg.Response, error, bool) {
+		c.KeepControl()
+		r.(*kmsg.FetchRequest).MaxBytes = math.MaxInt32
 		return nil, nil, false
 	})
 	return f, nil
