@@ -26,6 +26,7 @@ const (
 	duplicates = "failed: at most 0 duplicates"
 	stopped    = "failed: all records are settled within 30s after the last fault: the consumer stopped"
 	slow       = "failed: all records are settled within 30s after the last fault: it took"
+	lateKill   = "missing, but a kill may have come between a commit and the printing"
 )
 
 // bug is a bug of ./consumer, with the scenario and the check that must find it.
@@ -87,11 +88,24 @@ func (b bug) try(t *testing.T, flags string) []result {
 	if strings.Contains(b.flags, "-output") {
 		flags += " --evidence-topic=results"
 	}
-	if b.flags == slowWithStore && !*all {
+	if strings.HasPrefix(b.flags, slowWithStore) && !*all {
 		flags += fewRecords
 		b.flags += " -work 150ms" // so that the delays of a busy machine are only a small part of the work
 	}
 	return try(t, flags+" --strict --", append([]string{program(t, "./consumer"), "-bug", b.name}, strings.Fields(b.flags)...)...)
+}
+
+// isFoundIn reports whether a result has the right verdict, and explains it.
+func (b bug) isFoundIn(r result) bool {
+	if b.check == "" {
+		return r.OK
+	}
+	// Printed keys prove this loss only if the kills come in time, which a busy machine cannot promise.
+	killsCameLate := slices.ContainsFunc(r.Checks, func(c check) bool { return strings.Contains(c.Found, lateKill) })
+	if b.name == "stores-id-first" && killsCameLate && !*all {
+		return !r.OK
+	}
+	return !r.OK && r.has(b.check) && r.explains(explanations[b.name])
 }
 
 // row is a line of the table in the reference.
@@ -105,7 +119,8 @@ type row struct {
 // writes the table in the reference.
 func TestPlantedBugs(t *testing.T) {
 	t.Parallel()
-	planted := bugs
+	// Evidence in a topic proves the loss even if the kills come late.
+	planted := append(slices.Clone(bugs), bug{"stores-id-first", "consumer-crash", lost, slowWithStore + " -output results"})
 	if *all {
 		planted = slices.Concat(bugs, moreBugs)
 	}
@@ -132,8 +147,7 @@ func TestPlantedBugs(t *testing.T) {
 				if b.check == "" {
 					passes(t, results)
 				}
-				isExplained := b.check == "" || results[0].explains(explanations[b.name])
-				if results[0].OK == (b.check == "") && results[0].has(b.check) && isExplained {
+				if b.isFoundIn(results[0]) {
 					r.right.Add(1)
 				} else {
 					verdict.Logf("%+v\n%+v", results[0].checksNotOK(), results[0]) // a summary shows only the beginning

@@ -16,7 +16,8 @@ import (
 
 const (
 	processFaults = "consumer-crash consumer-sigterm consumer-freeze"
-	noEffect      = "not checked: faults are injected: the consumer runs in process"
+	// The id of the process follows only if the consumer has not reconnected during the search for it.
+	noEffect = "not checked: faults are injected: the consumer runs in "
 )
 
 // launcher is a way to start a careful example.
