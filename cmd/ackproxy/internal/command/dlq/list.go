@@ -52,18 +52,18 @@ type listEntry struct {
 }
 
 // listTime is a time in RFC 3339, or in the similar forms that SQL tools export. It must have a time zone.
-type listTime struct{ time.Time }
+//
+// It has no UnmarshalJSON, so that the decoder itself refuses a number, and names the field.
+type listTime struct{ Time time.Time }
 
-// UnmarshalJSON implements json.Unmarshaler.
-func (t *listTime) UnmarshalJSON(data []byte) error {
-	var text string
-	err := json.Unmarshal(data, &text)
-	if err != nil || text == "" {
-		return err
+// UnmarshalText implements encoding.TextUnmarshaler.
+func (t *listTime) UnmarshalText(text []byte) (err error) {
+	if len(text) == 0 {
+		return nil
 	}
 
 	for _, zone := range []string{"Z07:00", "Z0700", "Z07"} {
-		t.Time, err = time.Parse("2006-01-02T15:04:05"+zone, strings.Replace(text, " ", "T", 1))
+		t.Time, err = time.Parse("2006-01-02T15:04:05"+zone, strings.Replace(string(text), " ", "T", 1))
 		if err == nil {
 			break
 		}
@@ -91,6 +91,10 @@ func parseRecordList(in io.Reader) (*recordList, error) {
 	buffered := bufio.NewReader(lines)
 	decoder := json.NewDecoder(buffered)
 	lineError := func(offset int64, err error) error {
+		// Go 1.27 reports an array without its end as a syntax error.
+		if _, isSyntaxError := errors.AsType[*json.SyntaxError](err); isSyntaxError && lines.isAtEnd {
+			err = io.ErrUnexpectedEOF
+		}
 		return fmt.Errorf("line %d: %s (%s)", lines.lineNumberAt(offset), describeJSONError(err), listExample)
 	}
 
@@ -167,10 +171,10 @@ func (l *recordList) addEntry(entry *listEntry) error {
 	if entry.ReplayedTo != "" && len(l.replayedTo) < maxCommands && !slices.Contains(l.replayedTo, entry.ReplayedTo) {
 		l.replayedTo = append(l.replayedTo, entry.ReplayedTo)
 	}
-	if !entry.Since.IsZero() && (l.since.IsZero() || entry.Since.Before(l.since)) {
-		l.since = entry.Since.Time
+	if since := entry.Since.Time; !since.IsZero() && (l.since.IsZero() || since.Before(l.since)) {
+		l.since = since
 	}
-	if entry.Until.After(l.until) {
+	if entry.Until.Time.After(l.until) {
 		l.until = entry.Until.Time
 	}
 
@@ -228,6 +232,7 @@ type numberedLines struct {
 	size    int64     // bytes passed on so far
 	number  int       // the current line's number
 	ends    []lineEnd // the line ends that lineNumberAt has not passed
+	isAtEnd bool      // Read has returned io.EOF
 }
 
 type lineEnd struct {
@@ -242,6 +247,7 @@ func (n *numberedLines) Read(p []byte) (int, error) {
 			return 0, errors.New("the list is larger than 1 GiB, so split it")
 		}
 		if n.scanner.Err() != nil || !n.scanner.Scan() {
+			n.isAtEnd = n.scanner.Err() == nil
 			return 0, cmp.Or(n.scanner.Err(), io.EOF)
 		}
 
@@ -270,6 +276,9 @@ func (n *numberedLines) Read(p []byte) (int, error) {
 func (n *numberedLines) lineNumberAt(offset int64) int {
 	for len(n.ends) > 0 && n.ends[0].offset <= offset {
 		n.ends = n.ends[1:]
+	}
+	if len(n.ends) == 0 && n.isAtEnd {
+		return n.number
 	}
 	if len(n.ends) == 0 || n.scanner.Err() != nil {
 		return n.number + 1
