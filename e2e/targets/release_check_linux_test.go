@@ -48,6 +48,7 @@ func TestEachLongRunHasAKind(t *testing.T) {
 type checkout struct {
 	t   *testing.T
 	dir string
+	env []string // added to the environment of make
 }
 
 func newCheckout(t *testing.T, longRuns string) checkout {
@@ -93,6 +94,7 @@ func (c checkout) releaseCheck(variables string, wantPass bool, wantRan string, 
 	cmd := exec.CommandContext(c.t.Context(), "make", strings.Fields("release-check ONLY= "+variables)...)
 	cmd.Dir = c.dir
 	cmd.Env = append(os.Environ(), "MAKEFLAGS=")
+	cmd.Env = append(cmd.Env, c.env...)
 	out, err := cmd.CombinedOutput()
 	if _, hasExited := errors.AsType[*exec.ExitError](err); err != nil && !hasExited {
 		c.t.Fatal(err)
@@ -125,13 +127,13 @@ figures: ## measurement: is left out
 `)
 	old := c.head()
 	c.releaseCheck("QUICK=1 E2E_DIRECT=1 BROKER=kafka SEEDS=9", false, "test-all first second",
-		`^first +passed +`+old+` +\d:\d\d:\d\d$`, `^second +failed +`+old+` .* see bin/release-check/second.log$`)
+		`^first +passed +`+old+` +\d:\d\d:\d\d$`, `^second +failed +`+old+` .* see bin/release-check/[^/]+/second.log$`)
 
 	c.write("bin/mended", "")
 	c.releaseCheck("", false, "", `^second +failed`)
 	c.releaseCheck("ONLY=figures", false, "", `figures is no check`)
 	c.releaseCheck("ONLY=second", true, "second", `^3 of 3 checks have passed on `+old,
-		`^second +passed .* after a failure on this commit, see bin/release-check/second.failed-`+old)
+		`^second +passed .* after a failure on this commit, see bin/release-check/[^/]+/second.failed-`+old)
 	c.releaseCheck("GOFLAGS=-short", false, "", `GOFLAGS leaves out tests`)
 
 	next := c.commit()
@@ -149,6 +151,22 @@ figures: ## measurement: is left out
 		t.Fatal(err)
 	}
 	c.releaseCheck("", false, "", `run this in a clone`)
+}
+
+func TestResultCountsOnlyForItsGo(t *testing.T) {
+	t.Parallel()
+	c := newCheckout(t, `
+only: ## check: passes
+	@echo ran
+`)
+	c.releaseCheck("", true, "test-all only")
+
+	withOtherGo := c
+	withOtherGo.write("bin/other/go", "#!/bin/sh\n[ \"$*\" != 'env GOVERSION' ] || echo 'go1.99.0 X:trial'\n")
+	withOtherGo.env = []string{"PATH=" + filepath.Join(c.dir, "bin/other") + ":" + os.Getenv("PATH")}
+	withOtherGo.releaseCheck("ONLY=only", false, "only", `^test-all +not run`, `^1 of 2 checks .* with go1.99.0`)
+
+	c.releaseCheck("", true, "", `^2 of 2 checks`)
 }
 
 func TestCheckThatCannotRunIsNoPass(t *testing.T) {
