@@ -85,6 +85,12 @@ func (c checkout) commit() string {
 	return c.head()
 }
 
+func (c checkout) withOtherGo() checkout {
+	c.write("bin/other/go", "#!/bin/sh\n[ \"$*\" != 'env GOVERSION' ] || echo 'go1.99.0 X:trial'\n")
+	c.env = []string{"PATH=" + filepath.Join(c.dir, "bin/other") + ":" + os.Getenv("PATH")}
+	return c
+}
+
 func (c checkout) head() string { return c.git("rev-parse", "--short=8", "HEAD") }
 
 // releaseCheck runs "make release-check" with variables. It checks whether that passes, which checks have run, and
@@ -133,7 +139,7 @@ figures: ## measurement: is left out
 	c.releaseCheck("", false, "", `^second +failed`)
 	c.releaseCheck("ONLY=figures", false, "", `figures is no check`)
 	c.releaseCheck("ONLY=second", true, "second", `^3 of 3 checks have passed on `+old,
-		`^second +passed .* after a failure on this commit, see bin/release-check/[^/]+/second.failed-`+old)
+		`^second +passed .* after a failure on this commit, see bin/release-check/second.failed-`+old)
 	c.releaseCheck("GOFLAGS=-short", false, "", `GOFLAGS leaves out tests`)
 
 	next := c.commit()
@@ -161,12 +167,20 @@ only: ## check: passes
 `)
 	c.releaseCheck("", true, "test-all only")
 
-	withOtherGo := c
-	withOtherGo.write("bin/other/go", "#!/bin/sh\n[ \"$*\" != 'env GOVERSION' ] || echo 'go1.99.0 X:trial'\n")
-	withOtherGo.env = []string{"PATH=" + filepath.Join(c.dir, "bin/other") + ":" + os.Getenv("PATH")}
-	withOtherGo.releaseCheck("ONLY=only", false, "only", `^test-all +not run`, `^1 of 2 checks .* with go1.99.0`)
+	c.withOtherGo().releaseCheck("ONLY=only", false, "only", `^test-all +not run`, `^1 of 2 checks .* with go1.99.0`)
 
 	c.releaseCheck("", true, "", `^2 of 2 checks`)
+}
+
+func TestFailureIsKeptWithAnotherGo(t *testing.T) {
+	t.Parallel()
+	c := newCheckout(t, `
+flaky: ## check: fails the first time
+	@echo ran; test -e bin/again || { touch bin/again; exit 1; }
+`)
+	c.releaseCheck("", false, "test-all flaky")
+	c.withOtherGo().releaseCheck("", false, "test-all", `^flaky +not run .* it has failed with another Go: see `)
+	c.withOtherGo().releaseCheck("ONLY=flaky", true, "flaky", `^flaky +passed .* after a failure on this commit`)
 }
 
 func TestCheckThatCannotRunIsNoPass(t *testing.T) {
