@@ -91,10 +91,6 @@ func parseRecordList(in io.Reader) (*recordList, error) {
 	buffered := bufio.NewReader(lines)
 	decoder := json.NewDecoder(buffered)
 	lineError := func(offset int64, err error) error {
-		// Go 1.27 reports an array without its end as a syntax error.
-		if _, isSyntaxError := errors.AsType[*json.SyntaxError](err); isSyntaxError && lines.isAtEnd {
-			err = io.ErrUnexpectedEOF
-		}
 		return fmt.Errorf("line %d: %s (%s)", lines.lineNumberAt(offset), describeJSONError(err), listExample)
 	}
 
@@ -109,6 +105,10 @@ func parseRecordList(in io.Reader) (*recordList, error) {
 		offset := decoder.InputOffset() + 1 // an array has a comma here, which may end the previous line
 		var entry listEntry
 		if err := decoder.Decode(&entry); err != nil {
+			// Go 1.27 reports an array without its end as a syntax error.
+			if _, isSyntaxError := errors.AsType[*json.SyntaxError](err); isSyntaxError && isArray && lines.isAtEnd {
+				err = io.ErrUnexpectedEOF
+			}
 			return nil, lineError(offset, err)
 		}
 		entry.Line = lines.lineNumberAt(offset)
@@ -122,8 +122,11 @@ func parseRecordList(in io.Reader) (*recordList, error) {
 			return nil, lineError(decoder.InputOffset(), err)
 		}
 	}
+
+	decoder.More() // skips white space, so that the offset is that of any further text
+	restOffset := decoder.InputOffset()
 	if _, err := decoder.Token(); !errors.Is(err, io.EOF) {
-		return nil, lineError(decoder.InputOffset(), cmp.Or(err, errors.New("text after the end of the list")))
+		return nil, lineError(restOffset, cmp.Or(err, errors.New("text after the end of the list")))
 	}
 	return list, nil
 }
