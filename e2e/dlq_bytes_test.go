@@ -44,7 +44,7 @@ func samples(topic string, large bool) []*kgo.Record {
 		{Key: []byte("odd headers"), Headers: []kgo.RecordHeader{{Key: ""}, {Key: "null"}, {Key: "empty", Value: []byte{}},
 			{Key: "\xff\xfe", Value: []byte{0}}}},
 		{Key: value(1000), Value: value(1 << 10)},
-		{Value: value(64 << 10), Timestamp: time.UnixMilli(1_000_000_000_123)},
+		{Value: value(64 << 10), Timestamp: time.UnixMilli(pastTimestamp)},
 	}
 	if large {
 		all = append(all, &kgo.Record{Key: []byte("large"), Value: value(1 << 20)}, &kgo.Record{Key: []byte("largest"), Value: value(largest)})

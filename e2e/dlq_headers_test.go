@@ -15,6 +15,10 @@ import (
 	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
+// pastTimestamp, in milliseconds, tells a record's own time from that of its dead letter. It is within the retention
+// time, because the broker would otherwise delete the record during a test.
+var pastTimestamp = time.Now().Add(-time.Hour).UnixMilli()
+
 // settle rejects the first record of each partition, rejects the second when it is redelivered, and releases the third
 // until the delivery limit.
 func settle(r *kgo.Record) kgo.AckStatus {
@@ -48,7 +52,7 @@ func TestStockHeaders(t *testing.T) {
 	for p := range int32(partitions) {
 		for i := range 3 {
 			r := &kgo.Record{Topic: name, Partition: p, Key: fmt.Append(nil, "k", i), Value: fmt.Append(nil, "v", p, i),
-				Timestamp: time.UnixMilli(1_000_000_000_000 + int64(i)), Headers: []kgo.RecordHeader{{Key: "own", Value: []byte{1}}}}
+				Timestamp: time.UnixMilli(pastTimestamp + int64(i)), Headers: []kgo.RecordHeader{{Key: "own", Value: []byte{1}}}}
 			if err := c.Client().ProduceSync(ctx, r).FirstErr(); err != nil {
 				t.Fatal(err)
 			}
@@ -150,7 +154,7 @@ func springs(t *testing.T, topic string, letters []*kgo.Record) {
 		text := fmt.Sprintf("%s %s %s %s", header("original-topic"), header("original-timestamp-type"), header("original-consumer-group"),
 			header("exception-message"))
 		want := fmt.Sprintf("%s CreateTime G %s", topic, message)
-		if text != want || at != 1_000_000_000_000+o || string(r.Value) != fmt.Sprint("v", p, o) {
+		if text != want || at != uint64(pastTimestamp)+o || string(r.Value) != fmt.Sprint("v", p, o) {
 			t.Errorf("%s, at %d, value %q; want %s", text, at, r.Value, want)
 		}
 		seen[fmt.Sprint(p, o)] = true
