@@ -57,6 +57,9 @@ func (m *members) leave() {
 	}
 }
 
+// firstTimestamp, in milliseconds, is within the retention time, because Kafka would otherwise delete records during a run.
+var firstTimestamp = time.Now().Add(-time.Hour).UnixMilli()
+
 // producer keeps the source topic filled. It does not go through the proxy.
 type producer struct {
 	client *kgo.Client
@@ -84,7 +87,7 @@ func (p *producer) fill(ctx context.Context) error {
 // record makes a record unlike the others: of any size up to some KiB, with or without key, value and headers.
 func (p *producer) record() *kgo.Record {
 	p.made++
-	r := &kgo.Record{Topic: source, Partition: int32(p.made % partitions), Timestamp: time.UnixMilli(1_700_000_000_000 + int64(p.made))}
+	r := &kgo.Record{Topic: source, Partition: int32(p.made % partitions), Timestamp: time.UnixMilli(firstTimestamp + int64(p.made))}
 	switch p.rng.IntN(4) {
 	case 0: // null
 	case 1:
