@@ -179,8 +179,25 @@ flaky: ## check: fails the first time
 	@echo ran; test -e bin/again || { touch bin/again; exit 1; }
 `)
 	c.releaseCheck("", false, "test-all flaky")
-	c.withOtherGo().releaseCheck("", false, "test-all", `^flaky +not run .* it has failed with another Go: see `)
+	c.withOtherGo().releaseCheck("", false, "test-all", `^flaky +failed .* with another Go, see `)
 	c.withOtherGo().releaseCheck("ONLY=flaky", true, "flaky", `^flaky +passed .* after a failure on this commit`)
+}
+
+func TestEarlierPassHidesNoFailureWithAnotherGo(t *testing.T) {
+	t.Parallel()
+	c := newCheckout(t, `
+fragile: ## check: fails on request
+	@echo ran; test ! -e bin/broken
+`)
+	c.releaseCheck("", true, "test-all fragile")
+
+	c.write("bin/broken", "")
+	c.withOtherGo().releaseCheck("ONLY=fragile", false, "fragile")
+	c.releaseCheck("", false, "", `^fragile +failed +`+c.head()+` .* with another Go, see `)
+
+	next := c.commit()
+	c.withOtherGo().releaseCheck("ONLY=fragile", false, "fragile")
+	c.releaseCheck("", false, "test-all", `^fragile +failed +`+next+` .* with another Go, see `)
 }
 
 func TestCheckThatCannotRunIsNoPass(t *testing.T) {
