@@ -44,15 +44,25 @@ func (r *reader) parseProperties(data []byte) {
 			continue
 		}
 
-		for endsWithContinuation(line) {
-			line = strings.TrimSuffix(line, `\`)
-			i++
-			if i < len(lines) {
-				line += trimIndent(lines[i])
-			}
-		}
-		r.addJavaLine(line, number, wasUnicode)
+		joined, lineCount := joinContinuedLines(lines[i:])
+		r.addJavaLine(joined, number, wasUnicode)
+		i += lineCount - 1
 	}
+}
+
+// joinContinuedLines returns the logical line with which some lines begin, and how many of them it takes.
+func joinContinuedLines(lines []string) (joined string, lineCount int) {
+	var text strings.Builder
+	for _, line := range lines {
+		lineCount++
+		line = trimIndent(line)
+		if !endsWithContinuation(line) {
+			text.WriteString(line)
+			break
+		}
+		text.WriteString(strings.TrimSuffix(line, `\`))
+	}
+	return text.String(), lineCount
 }
 
 func trimIndent(line string) string { return strings.TrimLeft(line, " \t\f") }
