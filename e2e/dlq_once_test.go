@@ -75,6 +75,17 @@ func severalGroups(f *dlqFixture) {
 	f.must(f.cluster.Admin().CommitAllOffsets(f.ctx, f.topic+"-d", kadm.Offsets{f.topic: {0: {Topic: f.topic, At: 1, LeaderEpoch: -1}}}))
 	f.read(f.dlq, 2)
 	for _, flags := range []string{"--dry-run", ""} {
+		f.redrive(flags, 1, ": "+f.topic+"-c, "+f.topic+"-d. ", "--to", "--ignore-groups")
+	}
+	f.read(f.topic, 1)
+
+	retry := &dlqFixture{T: f.T, ctx: f.ctx, cluster: f.cluster, proxy: f.proxy, topic: f.topic + ".retry"}
+	retry.id = f.create(retry.topic)
+	f.redrive("--to "+retry.topic, 1, "No group reads "+retry.topic)
+	retry.join("retrier")
+	f.redrive("--to "+retry.topic, 0, "(1 to "+retry.topic)
+
+	for _, flags := range []string{"--ignore-groups --dry-run", "--ignore-groups"} {
 		f.redrive(flags, 0, "(1 to "+f.topic, ": "+f.topic+"-c, "+f.topic+"-d (", "--to")
 	}
 	f.read(f.topic, 2)
@@ -98,7 +109,7 @@ func otherPositions(f *dlqFixture) {
 	f.redrive("", 0, "3 records read, 0 replayed")
 	f.redrive("--group "+f.topic+"-g", 1, "group of an application")
 	f.redrive("--group "+f.join("idle").Group, 1, "group of an application")
-	f.redrive("--group afresh", 0, " 3 replayed")
+	f.redrive("--ignore-groups --group afresh", 0, " 3 replayed")
 	f.redrive("--afresh afresh", 0, " 0 replayed")
 	f.read(f.topic, 9)
 }

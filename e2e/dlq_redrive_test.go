@@ -275,7 +275,7 @@ func TestRedriveOlder(t *testing.T) {
 	p := proxy(t, c, gateway.Options{Args: deadLetters(t, c, "", nil)})
 	reject := deadletter.Consumer{Bootstrap: p.Bootstrap(), Group: group(t, c, "g", nil), Topic: name}
 	again := func() string {
-		r, log := redrive(t, c, "dlq."+name, "--filter", "older=2s", "--to", name+".again")
+		r, log := redrive(t, c, "dlq."+name, "--filter", "older=2s", "--to", name+".again", "--ignore-groups")
 		if err := r.Wait(ctx); err != nil {
 			t.Fatalf("redrive: %v\n%s", err, kafka.Tail(log, 5))
 		}

@@ -60,6 +60,16 @@ func TestDeadLettersOnStrictBroker(t *testing.T) {
 			}
 			f.redrive("--filter offset=0", 0, " 0 replayed")
 		},
+		"hidden-group": func(f *dlqFixture) {
+			f.startWithOAuth("token_file: " + f.file(unsignedToken("earlier")+"\n"))
+			f.keeps(randomRecord(10), 1)
+			f.join("other")
+			f.redrive("--dry-run", 0, " 1 would be replayed", "groups that cannot be seen")
+			f.produce(randomRecord(10))
+			f.settle(f.join("failing"), 2, policy.Reject)
+			f.read(f.dlq, 3)
+			f.redrive("", 1, "other groups would repeat their work", f.topic+"-g.")
+		},
 		"no-history": func(f *dlqFixture) {
 			f.startWithOAuth("token_file: " + f.file(unsignedToken("earlier")+"\n"))
 			f.keeps(randomRecord(10), 1)

@@ -26,7 +26,7 @@ type indexKey [4]uint32
 // recordState is what a run knows about a source record.
 type recordState struct {
 	topicID, checksum uint32 // 0: not known
-	groupBits         uint16 // a bit for each group that has a dead letter; see bystanders
+	groupBits         uint16 // a bit for each group that has a dead letter; see failedGroups
 	payloadRank       uint8  // rank of the fullest dead letter
 	flags             uint8
 }
@@ -90,15 +90,14 @@ func (state recordState) mayBeSameRecord(id, checksum uint32) bool {
 
 func areKnownAndDifferent(a, b uint32) bool { return a != 0 && b != 0 && a != b }
 
-// setFlagsIfPresent sets flags of a record if its position is in the index, and returns its state. The record itself
-// may be new, because the source topic can have another record at that position than the dead letters have.
-func (i *recordIndex) setFlagsIfPresent(entry *history.Entry, flags uint8) recordState {
+// setFlagsIfPresent sets flags of a record if its position is in the index. The record itself may be new, because
+// the source topic can have another record at that position than the dead letters have.
+func (i *recordIndex) setFlagsIfPresent(entry *history.Entry, flags uint8) {
 	key, state, found := i.lookupState(entry)
 	if sharesPosition := key[3] != 0; found || sharesPosition {
 		state.flags |= flags
 		i.states[key] = state
 	}
-	return state
 }
 
 // checksumKeyAndValue returns the CRC-32 of the key's length, the key and the value. It is never 0.

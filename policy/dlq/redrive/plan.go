@@ -115,7 +115,7 @@ func (r *redriver) indexDeadLetters(ctx context.Context, spans partitionSpans) e
 		if r.scope != "" && dead.Group == r.scope { // the brokers may not list that group
 			return r.groupNameInUseError()
 		}
-		if group := r.bystanders.assignGroupBit(dead); r.needsReplay(dead) {
+		if group := r.failedGroups.assignGroupBit(dead); r.needsReplay(dead) {
 			state.groupBits |= group
 		}
 		if r.needsReplay(dead) && r.Filter.matchesDeadLetter(dead, r.now) {

@@ -71,7 +71,7 @@ func (r *sourceReplayer) collectReferences(ctx context.Context) error {
 			return err
 		}
 	}
-	if groups := r.bystanders[r.Reread]; groups != nil && slices.Contains(groups.names, r.scope) {
+	if slices.Contains(r.failedGroups[r.Reread], r.scope) {
 		return r.groupNameInUseError()
 	}
 
@@ -116,6 +116,10 @@ func (r *sourceReplayer) collectReferencesFromDLQ(ctx context.Context) error {
 
 		if r.needsSourceRecord(dead) && r.countAndSelect(dead) {
 			r.addReference(dead, "")
+		} else if r.needsReplay(dead) { // its group repeats no work if another dead letter replays the record
+			key, state := r.lookupReferenceState(newReference(dead, ""))
+			state.groupBits |= r.failedGroups.assignGroupBit(dead)
+			r.index.states[key] = state
 		}
 		return nil
 	}, r.Scanning)
@@ -162,7 +166,7 @@ func (r *sourceReplayer) addReference(dead *deadLetter, excludedCause string) {
 
 	key, state := r.lookupReferenceState(ref)
 	state.flags |= flagSelected
-	state.groupBits |= r.bystanders.assignGroupBit(dead)
+	state.groupBits |= r.failedGroups.assignGroupBit(dead)
 	r.index.states[key] = state
 }
 

@@ -77,6 +77,7 @@ func (r *redriver) resetPlan() {
 	}
 
 	clear(r.refused)
+	r.readers = nil // the next plan may have further topics
 	r.singleRecordTxnsLeft = 0
 }
 

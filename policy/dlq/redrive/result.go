@@ -35,6 +35,11 @@ type Result struct {
 	NoPayloadTopics map[string]int64 `json:"no_payload_topics,omitempty"`
 	// UncertainCauses has the values for Options.Include that would replay Skipped.Uncertain.
 	UncertainCauses []string `json:"uncertain_causes,omitempty"`
+
+	// RepeatingGroups has, by target topic, the groups that would have repeated their work for Skipped.OtherGroups.
+	RepeatingGroups map[string][]string `json:"repeating_groups,omitempty"`
+	// UnsubscribedGroups has, by target topic, the groups that would not have received Skipped.NoGroup.
+	UnsubscribedGroups map[string][]string `json:"unsubscribed_groups,omitempty"`
 }
 
 // Skipped counts records that were not replayed. The position moves past them, so that they do not block others.
@@ -54,12 +59,18 @@ type Skipped struct {
 	Recreated int64 `json:"recreated"`
 	Timestamp int64 `json:"timestamp"` // the timestamp at the offset suggests another record
 	Uncertain int64 `json:"uncertain"` // the list is not sure that the record was lost
+
+	// The position does not move past the following, so the next run tries them again. See Options.IgnoreGroups.
+
+	OtherGroups int64 `json:"other_groups"` // groups in which the record has not failed would get it again
+	NoGroup     int64 `json:"no_group"`     // no group reads Options.To
+	Behind      int64 `json:"behind"`       // without the history: the dead letter follows one of these two in its partition
 }
 
 // Letters returns how many selected dead letters were not replayed.
 func (s *Skipped) Letters() int64 {
 	return s.Hops + s.NoPayload + s.NoTopic + s.Refused + s.Superseded + s.Newer +
-		s.Expired + s.Recreated + s.Timestamp + s.Uncertain
+		s.Expired + s.Recreated + s.Timestamp + s.Uncertain + s.OtherGroups + s.NoGroup + s.Behind
 }
 
 func (r *Result) countSkippedWithoutPayload(topic string, count int64) {
@@ -83,7 +94,20 @@ func (r *Result) addCounts(o *Result) {
 	r.Skipped.NoTopic += o.Skipped.NoTopic
 	r.Skipped.Refused += o.Skipped.Refused
 	r.Skipped.NoLetter += o.Skipped.NoLetter
+	r.Skipped.OtherGroups += o.Skipped.OtherGroups
+	r.Skipped.NoGroup += o.Skipped.NoGroup
+	r.Skipped.Behind += o.Skipped.Behind
 	r.Discarded += o.Discarded
+
+	for topic, groups := range o.OtherGroups {
+		addGroups(&r.OtherGroups, topic, groups)
+	}
+	for topic, groups := range o.RepeatingGroups {
+		addGroups(&r.RepeatingGroups, topic, groups)
+	}
+	for topic, groups := range o.UnsubscribedGroups {
+		addGroups(&r.UnsubscribedGroups, topic, groups)
+	}
 
 	for topic, count := range o.NoPayloadTopics {
 		r.countSkippedWithoutPayload(topic, count)

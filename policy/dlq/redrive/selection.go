@@ -127,8 +127,8 @@ func (r *redriver) countOrSelectDeadLetter(ctx context.Context, sel *replayBatch
 	return nil
 }
 
-// selectIfTargetAccepts selects the record of a dead letter, unless it has too many hops, or its target is missing,
-// would refuse it or has a newer value.
+// selectIfTargetAccepts selects the record of a dead letter, unless it has too many hops, would reach the wrong
+// groups, or its target is missing, would refuse it or has a newer value.
 func (r *redriver) selectIfTargetAccepts(ctx context.Context, sel *replayBatch, dead *deadLetter, key indexKey) error {
 	counts := &sel.counts
 	t := r.targets[dead.source.Target]
@@ -138,6 +138,14 @@ func (r *redriver) selectIfTargetAccepts(ctx context.Context, sel *replayBatch, 
 		return nil
 	case t == nil:
 		counts.Skipped.NoTopic++
+		return nil
+	}
+
+	if err := r.loadReaders(ctx); err != nil {
+		return err
+	}
+	repeating := r.findRepeatingGroups(dead, r.index.states[key].groupBits)
+	if r.skipIfWrongGroupsReceive(counts, dead, repeating) {
 		return nil
 	}
 
@@ -154,6 +162,8 @@ func (r *redriver) selectIfTargetAccepts(ctx context.Context, sel *replayBatch, 
 		counts.Skipped.Superseded++
 		sel.skipped = append(sel.skipped, skippedLetter{id: r.catalog.deadLetterID(dead), err: ErrSuperseded})
 	default:
+		r.warnOfHiddenGroups(dead)
+		addGroups(&counts.OtherGroups, t.name, repeating)
 		counts.Redriven++
 		if dead.acceptedLate {
 			counts.AcceptedLate++
@@ -190,7 +200,7 @@ func (r *redriver) buildReplayRecord(t *targetTopic, dead *deadLetter) *kgo.Reco
 func (r *redriver) recordCommittedBatch(sel *replayBatch) {
 	r.result.addCounts(&sel.counts)
 	for _, dead := range sel.letters {
-		r.bystanders.recordReplay(dead, r.index.setFlagsIfPresent(&dead.source, flagReplayed).groupBits)
+		r.index.setFlagsIfPresent(&dead.source, flagReplayed)
 		lacksHeaders := dead.isFromBroker() && dead.payloadRank == 1
 		if r.DryRun && lacksHeaders && dead.source.Topic != r.Reread { // after a real run, the advice would be too late
 			r.warnOnce("Kafka's own dead letters lack the headers of their records: to replay the headers too, add --reread with the source topic")

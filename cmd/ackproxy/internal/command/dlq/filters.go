@@ -59,8 +59,8 @@ func (i *inspection) filtersSelectingRow(row *redrive.Row, all []redrive.Row) []
 
 // printRowCommands prints for each row the command that comes next.
 func (i *inspection) printRowCommands(out io.Writer, rows []redrive.Row) {
-	fmt.Fprintln(out,
-		"\nThese commands select the dead letters of each row. Run the dry run first: it says how to replay them safely.")
+	fmt.Fprintln(out, "\nThese commands select the dead letters of each row. Run the dry run first: it says how to "+
+		"replay them safely, and whether other groups of the topic make --to or --ignore-groups necessary.")
 	if i.historyUnknown {
 		fmt.Fprintln(out, "Without the history, they replay records again that a run with another filter has replayed.")
 	}

@@ -82,9 +82,11 @@ func printRedriveResult(cmd *cobra.Command, r redrive.Result) {
 	for _, topic := range slices.Sorted(maps.Keys(r.OtherGroups)) {
 		fmt.Fprintf(out, "other groups of %s also receive these records: %s "+
 			"(to avoid that, use --to with a topic that only the rejecting group reads)\n",
-			topic, term.Visible(strings.Join(r.OtherGroups[topic], ", ")))
+			topic, joinGroups(r.OtherGroups[topic]))
 	}
 }
+
+func joinGroups(groups []string) string { return term.Visible(strings.Join(groups, ", ")) }
 
 func printSkipped(out io.Writer, r redrive.Result) {
 	skipped := r.Skipped
@@ -116,13 +118,17 @@ func printSkipped(out io.Writer, r redrive.Result) {
 			"(if a producer's clock is ahead instead, --ignore-timestamps replays them)")
 	printNounCountIfPositive(out, skipped.Uncertain, "skipped: it is uncertain whether it was lost",
 		"skipped: it is uncertain whether they were lost")
+	printCountIfPositive(out, skipped.OtherGroups, "skipped: other groups would repeat their work")
+	printCountIfPositive(out, skipped.NoGroup, "skipped: no group reads the topic --to")
+	printCountIfPositive(out, skipped.Behind,
+		"skipped: behind such a dead letter in its partition, which only a run with the history can pass")
 }
 
 // printRetryCommands prints the commands that replay what the run has skipped for lack of a flag.
 func printRetryCommands(cmd *cobra.Command, r redrive.Result) {
 	args := cli.GivenFlags(cmd,
 		"topic", "records", "to", "filter", "include", "afresh", "group", "max-hops", "rate", "batch-records", "limit")
-	for _, name := range []string{"overwrite", "ignore-timestamps", "dry-run"} {
+	for _, name := range []string{"overwrite", "ignore-timestamps", "ignore-groups", "dry-run"} {
 		if isSet, _ := cmd.Flags().GetBool(name); isSet {
 			args = append(args, "--"+name)
 		}
@@ -149,6 +155,22 @@ func printRetryCommands(cmd *cobra.Command, r redrive.Result) {
 			suggest.Flag("--include", strings.Join(r.UncertainCauses, ","))...)
 		cmd.PrintErrln(
 			"The uncertain records may have been processed, or may still be delivered. To replay them anyway:")
+		cmd.PrintErrln("  " + suggestDLQCommand(cmd, "redrive", slices.Concat(args, added)...))
+	}
+
+	for _, topic := range slices.Sorted(maps.Keys(r.RepeatingGroups)) {
+		cmd.PrintErrf("These groups read %s, and would get records again that have not failed there: %s. "+
+			"Use --to with a topic that only the failed group reads, or delete groups that are no longer used.\n",
+			topic, joinGroups(r.RepeatingGroups[topic]))
+	}
+	for _, topic := range slices.Sorted(maps.Keys(r.UnsubscribedGroups)) {
+		cmd.PrintErrf("No group reads %s, and by default a group skips the records from before its subscription. "+
+			"First let %s read that topic, and then run the command again.\n",
+			topic, joinGroups(r.UnsubscribedGroups[topic]))
+	}
+	if r.Skipped.OtherGroups+r.Skipped.NoGroup > 0 {
+		added := append(cli.GivenFlags(cmd, "reread"), "--ignore-groups")
+		cmd.PrintErrln("To replay the skipped records anyway:")
 		cmd.PrintErrln("  " + suggestDLQCommand(cmd, "redrive", slices.Concat(args, added)...))
 	}
 }

@@ -1,0 +1,188 @@
+package redrive
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+)
+
+// This file decides whether a replay reaches the groups in which a record has failed, and no others.
+
+// failedGroups has the groups with dead letters, by source topic. A group's index is its bit in recordState.groupBits.
+type failedGroups map[string][]string
+
+// maxGroups is the number of bits in recordState.groupBits. Further groups of a topic count only for their own dead
+// letters.
+const maxGroups = 16
+
+// assignGroupBit returns the bit of a dead letter's group.
+func (f failedGroups) assignGroupBit(dead *deadLetter) uint16 {
+	names := f[dead.Topic]
+	if dead.Group != "" && len(names) < maxGroups && !slices.Contains(names, dead.Group) {
+		names = append(names, dead.Group)
+	}
+	f[dead.Topic] = names
+	return f.groupBit(dead.Topic, dead.Group)
+}
+
+// groupBit returns 0 for a group without a bit.
+func (f failedGroups) groupBit(topic, group string) uint16 {
+	if i := slices.Index(f[topic], group); i >= 0 {
+		return 1 << i
+	}
+	return 0
+}
+
+// topicReaders says which groups read the source and target topics of a run.
+type topicReaders struct {
+	byTopic     map[string][]string // sorted
+	hiddenCause string              // why further groups may read them; empty: there are no others
+}
+
+// loadReaders queries the brokers once for each plan.
+func (r *redriver) loadReaders(ctx context.Context) error {
+	if r.readers != nil {
+		return nil
+	}
+
+	byTopic, err := r.listGroupsByTopic(ctx)
+	err = errors.Join(r.listGroupsErr, err)
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
+	if kerr.IsRetriable(err) && !r.IgnoreGroups { // an outage must not switch the check off
+		return fmt.Errorf("find the groups that would receive the records: %w", err)
+	}
+
+	hiddenCause := cmp.Or(r.explainHiddenGroups(ctx), explainUndescribedGroups(err))
+	if hiddenCause != "" { // its dead letters show that a hidden group reads a topic
+		for topic, names := range r.failedGroups {
+			byTopic[topic] = append(byTopic[topic], names...)
+		}
+	}
+
+	for topic, names := range byTopic {
+		byTopic[topic] = slices.DeleteFunc(sortedSet(names), r.isLeftOverFromTool)
+	}
+	r.readers = &topicReaders{byTopic: byTopic, hiddenCause: hiddenCause}
+	return nil
+}
+
+// isLeftOverFromTool reports whether a group belongs to a redrive, or to a console consumer that has ended.
+func (r *redriver) isLeftOverFromTool(group string) bool {
+	isConsole := group == "console-share-consumer" || strings.HasPrefix(group, "console-consumer-")
+	return strings.HasPrefix(group, groupPrefix) || (isConsole && r.groups[group].State == "Empty")
+}
+
+// findRepeatingGroups returns the groups that would get the record of a dead letter a second time, although it has not
+// failed there. groupBits has the groups with a dead letter for the record.
+func (r *redriver) findRepeatingGroups(dead *deadLetter, groupBits uint16) (repeating []string) {
+	sourceReaders := r.readers.byTopic[dead.Topic]
+	if dead.Group == "" && len(sourceReaders) == 1 { // the record can have failed only there
+		return nil
+	}
+
+	for _, group := range r.readers.byTopic[dead.source.Target] {
+		hasFailed := group == dead.Group || groupBits&r.failedGroups.groupBit(dead.Topic, group) != 0
+		if _, readsSource := slices.BinarySearch(sourceReaders, group); readsSource && !hasFailed {
+			repeating = append(repeating, group)
+		}
+	}
+	return repeating
+}
+
+// findUnsubscribedGroups returns the groups that wait for the record of a dead letter, if no group reads Options.To. By
+// default, a group that subscribes later begins after the record. A group of another cluster is not returned, because
+// somebody has to copy the record there.
+func (r *redriver) findUnsubscribedGroups(dead *deadLetter) []string {
+	target := dead.source.Target
+	if target == dead.Topic || len(r.readers.byTopic[target]) > 0 || r.readers.hiddenCause != "" {
+		return nil
+	}
+	if dead.Group == "" {
+		return r.readers.byTopic[dead.Topic]
+	}
+	if _, isListed := r.groups[dead.Group]; isListed {
+		return []string{dead.Group}
+	}
+	return nil
+}
+
+// skipIfWrongGroupsReceive counts a dead letter as skipped if its record would reach the wrong groups, or none. It
+// keeps the committed offset there, so that the next run tries again.
+func (r *redriver) skipIfWrongGroupsReceive(counts *Result, dead *deadLetter, repeating []string) (isSkipped bool) {
+	if r.IgnoreGroups {
+		return false
+	}
+
+	target := dead.source.Target
+	isFromDLQ := dead.record.Topic != "" // and not read from its source topic, which has no committed offsets
+	heldOffset, isHeld := r.heldOffsets[dead.record.Partition]
+	isBehindHeld := isFromDLQ && isHeld && dead.record.Offset > heldOffset
+
+	switch unsubscribed := r.findUnsubscribedGroups(dead); {
+	case len(repeating) > 0:
+		counts.Skipped.OtherGroups++
+		addGroups(&counts.RepeatingGroups, target, repeating)
+	case len(unsubscribed) > 0:
+		counts.Skipped.NoGroup++
+		addGroups(&counts.UnsubscribedGroups, target, unsubscribed)
+	case isBehindHeld && r.historyDenied: // nothing would keep the next run from replaying it again
+		counts.Skipped.Behind++
+	default:
+		return false
+	}
+
+	if isFromDLQ && !isBehindHeld {
+		r.heldOffsets[dead.record.Partition] = dead.record.Offset
+	}
+	return true
+}
+
+// warnOfHiddenGroups says what the run could not check about a record that it replays.
+func (r *redriver) warnOfHiddenGroups(dead *deadLetter) {
+	switch target, cause := dead.source.Target, r.readers.hiddenCause; {
+	case cause == "":
+	case target == dead.Topic:
+		r.warnOnce("every group of " + target + " receives the replayed records, also groups that cannot be seen (" +
+			cause + ")")
+	case len(r.readers.byTopic[target]) == 0:
+		r.warnOnce("no group seems to read " + target + ", and by default a group that subscribes later skips the " +
+			"replayed records, but some groups cannot be seen (" + cause + ")")
+	}
+}
+
+// findReceivingShareGroups returns Result.ShareGroups.
+func (r *redriver) findReceivingShareGroups(ctx context.Context) (names []string) {
+	if !r.DryRun || r.result.Redriven == 0 || r.loadReaders(ctx) != nil {
+		return nil
+	}
+
+	for topic := range r.result.To {
+		for _, name := range r.readers.byTopic[topic] {
+			if strings.EqualFold(r.groups[name].GroupType, "share") {
+				names = append(names, name)
+			}
+		}
+		names = append(names, r.failedGroups[topic]...)
+	}
+	return sortedSet(names)
+}
+
+// addGroups adds to the sorted groups of a topic, and creates the map if needed.
+func addGroups(byTopic *map[string][]string, topic string, groups []string) {
+	if len(groups) == 0 {
+		return
+	}
+	if *byTopic == nil {
+		*byTopic = map[string][]string{}
+	}
+	(*byTopic)[topic] = sortedSet(slices.Concat((*byTopic)[topic], groups))
+}
+
+func sortedSet(names []string) []string { return slices.Compact(slices.Sorted(slices.Values(names))) }

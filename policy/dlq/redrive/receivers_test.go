@@ -1,0 +1,162 @@
+package redrive
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/ackproxy/ackproxy/policy/dlq/letter"
+)
+
+// commitOffset makes an empty group a reader of a topic.
+func commitOffset(t *testing.T, client *kgo.Client, group, topic string) {
+	t.Helper()
+	var offsets kadm.Offsets
+	offsets.AddOffset(topic, 0, 0, -1)
+	if err := kadm.NewClient(client).CommitAllOffsets(t.Context(), group, offsets); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestRedriveChecksWhoReceivesTheRecord(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		readers          string // GROUP:TOPIC
+		failed           []string
+		to               string
+		wantRepeating    string
+		wantUnsubscribed string
+	}{
+		"one group":         {readers: "billing:orders", failed: []string{"billing"}},
+		"both groups fail":  {readers: "billing:orders mail:orders", failed: []string{"billing", "mail"}},
+		"console consumers": {readers: "billing:orders console-consumer-1:orders", failed: []string{"billing"}},
+		"unnamed group":     {readers: "billing:orders", failed: []string{""}},
+		"own retry topic":   {readers: "billing:orders mail:orders billing:retry", failed: []string{"billing"}, to: "retry"},
+		"retry group":       {readers: "billing:orders mail:orders retrier:retry", failed: []string{"billing"}, to: "retry"},
+		"another cluster":   {failed: []string{"billing"}, to: "retry"},
+		"one of two fails": {
+			readers: "billing:orders mail:orders", failed: []string{"billing"}, wantRepeating: "mail",
+		},
+		"unnamed one of two": {
+			readers: "billing:orders mail:orders", failed: []string{""}, wantRepeating: "billing mail",
+		},
+		"shared retry topic": {
+			readers: "billing:orders mail:orders billing:retry mail:retry", failed: []string{"billing"}, to: "retry",
+			wantRepeating: "mail",
+		},
+		"unread retry topic": {
+			readers: "billing:orders console-consumer-1:retry", failed: []string{"billing"}, to: "retry",
+			wantUnsubscribed: "billing",
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			opts, client := brokers(t, "orders", "retry", "dlq.orders")
+			for _, reader := range strings.Fields(c.readers) {
+				group, topic, _ := strings.Cut(reader, ":")
+				commitOffset(t, client, group, topic)
+			}
+			for _, group := range c.failed {
+				put(t, client, dead(0, func(l *letter.Letter) { l.Group = group }))
+			}
+
+			target := "orders"
+			if c.to != "" {
+				target = c.to
+			}
+			wantSkipped := int64(0)
+			if c.wantRepeating+c.wantUnsubscribed != "" {
+				wantSkipped = 1
+			}
+
+			o := Options{Client: opts, Topic: "dlq.orders", To: c.to}
+			for _, o.DryRun = range []bool{true, false} {
+				r, err := Run(t.Context(), o)
+				if err != nil || r.Skipped.Letters() != wantSkipped || r.Redriven != 1-wantSkipped ||
+					strings.Join(r.RepeatingGroups[target], " ") != c.wantRepeating ||
+					strings.Join(r.UnsubscribedGroups[target], " ") != c.wantUnsubscribed {
+					t.Fatalf("got %+v, %v; want %d skipped, for %+v", r, err, wantSkipped, c)
+				}
+			}
+
+			o.IgnoreGroups = true
+			r, err := Run(t.Context(), o)
+			if err != nil || r.Redriven != wantSkipped || strings.Join(r.OtherGroups[target], " ") != c.wantRepeating {
+				t.Errorf("with consent: got %+v, %v; want %d replayed", r, err, wantSkipped)
+			}
+			once(t, all(t, opts, target), 1)
+		})
+	}
+}
+
+// A refused dead letter holds up no other, and a later run finds it without a flag once the cause is gone.
+func TestRedriveGoesOnAfterARefusalForGroups(t *testing.T) {
+	t.Parallel()
+	for hasHistory, wantFirst := range map[bool]int64{true: 2, false: 1} {
+		t.Run(fmt.Sprint("history=", hasHistory), func(t *testing.T) {
+			t.Parallel()
+			cluster, opts, client := broker(t, "orders", "mails", "dlq.orders")
+			if !hasHistory {
+				cluster.ControlKey(kmsg.CreateTopics.Int16(), func(req kmsg.Request) (kmsg.Response, error, bool) {
+					cluster.KeepControl()
+					resp := req.ResponseKind().(*kmsg.CreateTopicsResponse)
+					resp.Topics = []kmsg.CreateTopicsResponseTopic{
+						{Topic: HistoryTopic, ErrorCode: kerr.TopicAuthorizationFailed.Code},
+					}
+					return resp, nil, true
+				})
+			}
+			commitOffset(t, client, "archive", "orders")
+			ofMails := func(l *letter.Letter) { l.Topic = "mails" }
+			put(t, client, dead(0, nil), dead(3, ofMails), dead(1, ofMails))
+
+			o := Options{Client: opts, Topic: "dlq.orders"}
+			wantReplayed := func(want int64) {
+				t.Helper()
+				if r, err := Run(t.Context(), o); err != nil || r.Redriven != want {
+					t.Fatalf("got %+v, %v; want %d replayed", r, err, want)
+				}
+			}
+			wantReplayed(wantFirst)
+			wantReplayed(0)
+			if _, err := kadm.NewClient(client).DeleteGroup(t.Context(), "archive"); err != nil {
+				t.Fatal(err)
+			}
+			wantReplayed(3 - wantFirst)
+
+			once(t, all(t, opts, "orders"), 1)
+			if got := all(t, opts, "mails"); len(got) != 2 {
+				t.Errorf("records of the other topic: got %d, want 2", len(got))
+			}
+		})
+	}
+}
+
+func TestRereadChecksWhoReceivesTheRecord(t *testing.T) {
+	t.Parallel()
+	opts, client := brokers(t, "orders", "dlq.orders")
+	commitOffset(t, client, "billing", "orders")
+	commitOffset(t, client, "mail", "orders")
+	put(t, client, &kgo.Record{Topic: "orders", Value: []byte("0")})
+	failIn := func(group string) {
+		put(t, client, dead(0, func(l *letter.Letter) {
+			*l = letter.Letter{Group: group, Topic: "orders", Reason: l.Reason, Payload: letter.Unavailable}
+		}))
+	}
+
+	list := Options{Client: opts, Reread: "orders", Records: []Range{{Group: "billing", Topic: "orders"}}}
+	if r, err := Run(t.Context(), list); err != nil || r.Redriven != 0 || r.Skipped.OtherGroups != 1 {
+		t.Errorf("a list: got %+v, %v; want 1 skipped for other groups", r, err)
+	}
+
+	fromDLQ := Options{Client: opts, Reread: "orders", Topic: "dlq.orders"}
+	failIn("billing")
+	returns(t, 0, fromDLQ, "group=billing")
+	failIn("mail")
+	returns(t, 1, fromDLQ, "group=billing")
+}
