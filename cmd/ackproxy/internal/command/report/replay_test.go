@@ -61,6 +61,22 @@ func TestReplayEndsTheFinding(t *testing.T) {
 	}
 }
 
+func TestReplaySaysWhenItNeedsConsent(t *testing.T) {
+	l := new(logtest.Log)
+	l.Member("pod-a").Deliver(1, 0, 0, 1).Ack(2, "reject")
+	if r := clitest.RunWithStdin(l.String(), "report"); strings.Contains(r.Out, "--ignore-groups") {
+		t.Errorf("one group: got %s, want no --ignore-groups", r.Out)
+	}
+
+	other := l.Member("pod-b")
+	other.Group = "mail"
+	other.Deliver(3, 0, 0, 1).Ack(4, "accept")
+	r := clitest.RunWithStdin(l.String(), "report")
+	if !strings.Contains(r.Out, `"mail" would repeat its work, so add --to RETRY_TOPIC or --ignore-groups`) {
+		t.Errorf("two groups: got %s, want the other group and the flag", r.Out)
+	}
+}
+
 func TestListOfAMistypedTopicWarns(t *testing.T) {
 	l := new(logtest.Log)
 	member := l.Member("pod-a")

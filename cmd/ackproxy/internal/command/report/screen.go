@@ -364,7 +364,7 @@ func (p *printer) printScreenFinding(f *finding, l layout, printed map[string]bo
 		p.printCommand("To undo the rule, once its cause is gone", f.End)
 	}
 	if !l.crowded && isNew(strings.Join(f.Replay, "\n")) {
-		p.printReplayCommands(f.Replay)
+		p.printReplayCommands(f.Replay, f.replayNote)
 	}
 	if l.evidence && f.Replay == nil && isNew(f.Next) {
 		p.printCommand("Inspect", f.Next)

@@ -116,7 +116,7 @@ func (p *printer) printGroupSummary(g *triage.Group, all []finding) {
 	}
 
 	p.printCommand("Inspect", lead.Next)
-	p.printReplayCommands(lead.Replay)
+	p.printReplayCommands(lead.Replay, lead.replayNote)
 }
 
 // urgentWarning can stand apart from its finding. The advice to restart a member needs the sentence that names it.

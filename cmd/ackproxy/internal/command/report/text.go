@@ -417,7 +417,7 @@ func (p *printer) printFinding(f *finding) {
 	for _, command := range append([]string{f.Next}, f.otherNext...) {
 		p.printCommand("Inspect", command)
 	}
-	p.printReplayCommands(f.Replay)
+	p.printReplayCommands(f.Replay, f.replayNote)
 }
 
 // printCommand prints a command on one line, so that it can be copied.
