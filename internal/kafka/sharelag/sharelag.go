@@ -41,8 +41,13 @@ type Partition struct {
 func (p *Partition) HasLag() bool { return p != nil && p.Lag != nil && p.Log != nil }
 
 // Passed returns the offset up to which the group has settled all records, if it went in order. Unlike Start, it
-// includes the latest acknowledgement. It needs HasLag.
-func (p *Partition) Passed() int64 { return max(p.Start, p.Log.End-*p.Lag-p.Deleted) }
+// includes the latest acknowledgement. Without HasLag, it is Start.
+func (p *Partition) Passed() int64 {
+	if !p.HasLag() {
+		return p.Start
+	}
+	return max(p.Start, p.Log.End-*p.Lag-p.Deleted)
+}
 
 // Read returns the partitions of groups, sorted by group, topic and number. It leaves out partitions without a start
 // offset, and topics that the client may not describe. Brokers store no deliveries and no Renews, so a new group has
