@@ -46,7 +46,30 @@ func resultWithFindings(findings ...Finding) ruleResult { return ruleResult{find
 
 // Snapshot returns the findings and tables for the events so far. The result shares no memory with the ledger. It takes
 // time in proportion to what that holds, so call it about once a second at most.
-func (a *Analyzer) Snapshot(facts ledger.ExternalFacts) *Report {
+func (a *Analyzer) Snapshot(facts ledger.ExternalFacts) (report *Report) {
+	a.UseSnapshot(facts, func(r *Report) { report = r })
+	return report
+}
+
+// UseSnapshot is Snapshot for a caller that goes on to analyse the report. A group that makes the rules or use panic
+// is not checked. So use may be called several times, and the last call counts.
+func (a *Analyzer) UseSnapshot(facts ledger.ExternalFacts, use func(*Report)) {
+	failed, ok := a.Isolate(facts, func(failed ledger.FailedGroups) {
+		report := a.buildReport(facts)
+		a.addFailedGroups(report, failed, facts)
+		use(report)
+	})
+	if ok {
+		return
+	}
+
+	a.topicsByGroup = nil
+	report := newEmptyReport()
+	a.addFailedGroups(report, failed, facts)
+	use(report)
+}
+
+func (a *Analyzer) buildReport(facts ledger.ExternalFacts) *Report {
 	v := a.View(facts)
 	a.latestView = v
 	a.topicsByGroup = map[string][]*ledger.Topic{}

@@ -102,6 +102,9 @@ type Report struct {
 	Pods     []Pod                    `json:"pods"`
 	Members  []Member                 `json:"members"`
 
+	// Failure is the note about the groups whose analysis has panicked. It is empty if there are none.
+	Failure string `json:"-"`
+
 	LoneProxy bool `json:"-"` // only one proxy is known, so sentences need not name it
 }
 

@@ -13,8 +13,13 @@ import (
 	"github.com/ackproxy/ackproxy/internal/util/english"
 )
 
-// Series returns the timeline of a group of the latest Snapshot, or nil.
-func (a *Analyzer) Series(group string) *timeline.Series {
+// Series returns the timeline of a group of the latest Snapshot. It returns nil if there is none, or after a panic.
+func (a *Analyzer) Series(group string) (series *timeline.Series) {
+	a.Options.Panics.Guard("the timeline of "+groupName(group), func() { series = a.buildSeries(group) })
+	return series
+}
+
+func (a *Analyzer) buildSeries(group string) *timeline.Series {
 	v := a.latestView
 	topics := a.topicsByGroup[group]
 	if topics == nil {

@@ -12,19 +12,24 @@ import (
 	"github.com/ackproxy/ackproxy/internal/util/micros"
 )
 
+func newEmptyReport() *Report {
+	return &Report{
+		Proxies:  []string{},
+		Findings: []Finding{},
+		Notes:    []string{},
+		Topics:   []Topic{},
+		Pods:     []Pod{},
+		Members:  []Member{},
+	}
+}
+
 // buildReportTables returns a report with only its pods and members, and the rows of its topics without their check
 // results.
 func buildReportTables(v *ledger.View) (*Report, map[*ledger.Topic]*Topic) {
-	report := &Report{
-		From:    ledger.TimeOf(v.Begin),
-		To:      ledger.TimeOf(v.End),
-		Lines:   v.Events,
-		Proxies: []string{},
-		Topics:  []Topic{},
-		Pods:    []Pod{},
-		Members: []Member{},
-	}
-
+	report := newEmptyReport()
+	report.From = ledger.TimeOf(v.Begin)
+	report.To = ledger.TimeOf(v.End)
+	report.Lines = v.Events
 	if v.Begin > 0 && v.Begin < v.From {
 		report.From = ledger.TimeOf(v.From)
 	}

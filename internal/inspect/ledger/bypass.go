@@ -221,12 +221,15 @@ func (v *View) mayHaveBypass() bool {
 
 // MayHaveBypass reports whether another look after NewMemberDelay could find a bypass. It spares the View if each
 // listed member has had a delivery or a fetch.
-func (l *Ledger) MayHaveBypass(facts ExternalFacts) bool {
+func (l *Ledger) MayHaveBypass(facts ExternalFacts) (mayHaveBypass bool) {
 	l.RecordAssignedMembers(facts.Brokers)
 	unlogged := maps.Clone(l.sightings.listings)
 	for _, m := range l.members {
 		delete(unlogged, memberHash(m.Group, m.ID))
 	}
 	maps.DeleteFunc(unlogged, func(key uint64, _ listing) bool { return l.sightings.requestedAt[key] > 0 })
-	return len(unlogged) > 0 && l.View(facts).mayHaveBypass()
+	if len(unlogged) > 0 {
+		l.Isolate(facts, func(FailedGroups) { mayHaveBypass = l.View(facts).mayHaveBypass() })
+	}
+	return mayHaveBypass
 }

@@ -13,9 +13,17 @@ var certainCauses = []Cause{CauseRejected, CauseDeliveryLimit, CauseDeadLetterLo
 
 // Records returns the records with an outcome, each once, in the order of their groups, topics, partitions and offsets.
 // Replayed records stay in the list. The list is complete only with Options.KeepRecords.
-func (l *Ledger) Records(kind Outcome, o ExternalFacts) []Range {
+func (l *Ledger) Records(kind Outcome, o ExternalFacts) (listed []Range) {
 	o.ignoresReplays = true
-	list := rangeList{view: l.View(o), kind: kind, ranges: []Range{}}
+	failed, _ := l.Isolate(o, func(FailedGroups) { listed = l.View(o).listRecords(kind) })
+	for group := range failed { // the report beside the list must say that it lacks them
+		l.failedAt[group] = 0
+	}
+	return listed
+}
+
+func (v *View) listRecords(kind Outcome) []Range {
+	list := rangeList{view: v, kind: kind, ranges: []Range{}}
 	list.addClassifiedRanges()
 
 	for _, t := range list.view.Topics() {

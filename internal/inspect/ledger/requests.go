@@ -300,7 +300,7 @@ func (v *View) addGroupsWithoutRecords() {
 			slices.ContainsFunc(v.Refused[name], func(r *Refusals) bool {
 				return r.Topic != "" || v.Options.Group != ""
 			})
-		if !known[name] && v.GroupsByName[name] == nil && selected {
+		if !known[name] && v.GroupsByName[name] == nil && selected && !v.hiddenGroups.Has(name) {
 			v.Accounts[&Topic{Group: &group{Name: name}}] = nil
 			known[name] = true
 		}

@@ -12,7 +12,7 @@ import (
 )
 
 func TestViewLacksWhatChangesALedger(t *testing.T) {
-	readOnly := []string{"OffsetLookupTimes", "Groups", "IsSelected"}
+	readOnly := []string{"OffsetLookupTimes", "Groups", "IsSelected", "IsChosen"}
 	view := reflect.TypeFor[*View]()
 	for method := range reflect.TypeFor[*Ledger]().Methods() {
 		if _, shared := view.MethodByName(method.Name); shared && !slices.Contains(readOnly, method.Name) {

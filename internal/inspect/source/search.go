@@ -13,6 +13,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
 	"github.com/ackproxy/ackproxy/internal/inspect/limitlog"
+	"github.com/ackproxy/ackproxy/internal/util/panics"
 )
 
 // Record is the record to search for. Topic is a name, or an id in Kafka's form with 22 characters.
@@ -127,20 +128,25 @@ func (search *Search) HighestCounts() map[string]int { return search.found.highe
 
 // Read searches a Source to its end.
 func (search *Search) Read(source Source) error {
-	blocks := make(chan *[]byte, 1)
+	var relay panics.Relay
+	defer relay.Repanic()
 	var searching sync.WaitGroup
+	defer searching.Wait()
+	blocks := make(chan *[]byte, 1)
+	defer close(blocks)
+
 	for range runtime.GOMAXPROCS(0) {
 		searching.Go(func() {
 			s := newSearcher(search.record, search.addLimitEvent)
 			for b := range blocks {
-				s.searchBlock(*b)
+				relay.Catch(func() { s.searchBlock(*b) })
 				search.blocks.Put(b)
 			}
-			search.mergeResults(&s.searchResults)
+			relay.Catch(func() { search.mergeResults(&s.searchResults) })
 		})
 	}
 
-	err := Each(source, func(b Batch) error {
+	return Each(source, func(b Batch) error {
 		if b.Damaged != "" {
 			search.damaged = append(search.damaged, coverage.DamagedFile(b.Damaged))
 		}
@@ -152,10 +158,6 @@ func (search *Search) Read(source Source) error {
 		blocks <- block
 		return nil
 	})
-
-	close(blocks)
-	searching.Wait()
-	return err
 }
 
 // addLimitEvent sums up a line about a limit at once, because a limit repeats its line for as long as it lasts.

@@ -10,6 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/ackproxy/ackproxy/internal/util/panics"
 )
 
 // MaxGroupsPerRequest is for how many groups a coordinator is asked at a time. A broker reads their state through the
@@ -22,10 +24,13 @@ func describeShareGroupOffsets(ctx context.Context, client *kgo.Client, groups [
 	lists := splitGroupsByCoordinator(ctx, client, dedupeKeepingOrder(groups))
 	shards := make([][]kgo.ResponseShard, len(lists))
 	var wg sync.WaitGroup
+	var relay panics.Relay
 	for i, list := range lists {
-		wg.Go(func() { shards[i] = requestOffsetsInChunks(ctx, client, list) })
+		request := func() { shards[i] = requestOffsetsInChunks(ctx, client, list) }
+		wg.Go(func() { relay.Catch(request) })
 	}
 	wg.Wait()
+	relay.Repanic()
 
 	result := &offsetResults{}
 	for _, shard := range slices.Concat(shards...) {

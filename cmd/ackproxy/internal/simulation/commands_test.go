@@ -83,7 +83,7 @@ func runCommand[T any](args ...string) (objects []T, err error) {
 	root.AddCommand(report.New(), explain.New())
 	var stdout, stderr bytes.Buffer
 	exitCode := cli.Execute(root, slices.Concat(args, []string{"-o", "json"}), strings.NewReader(""), &stdout, &stderr)
-	if exitCode != 0 {
+	if exitCode != 0 || strings.Contains(stderr.String(), "panic: ") {
 		return nil, fmt.Errorf("%v: %s", args, &stderr)
 	}
 

@@ -16,6 +16,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/kafka/kafkaclient"
 	"github.com/ackproxy/ackproxy/internal/kafka/kafkaread"
 	"github.com/ackproxy/ackproxy/internal/util/backoff"
+	"github.com/ackproxy/ackproxy/internal/util/panics"
 	"github.com/ackproxy/ackproxy/internal/util/times"
 )
 
@@ -69,7 +70,8 @@ type follower struct {
 	topic   *Topic
 	cancel  context.CancelFunc
 	batches chan source.Batch
-	err     error // valid once batches is closed
+	err     error        // valid once batches is closed
+	relay   panics.Relay // Next repeats a panic of the follower's goroutine
 
 	consumer            *kgo.Client // nil: it must be made for the positions below
 	topicID             [16]byte
@@ -112,7 +114,7 @@ func (t *Topic) Follow(ctx context.Context, o FollowOptions) source.Source {
 	ctx, f.cancel = context.WithCancel(ctx)
 	go func() {
 		defer close(f.batches)
-		f.err = f.followTopic(ctx)
+		f.relay.Catch(func() { f.err = f.followTopic(ctx) })
 		if ctx.Err() != nil {
 			f.err = io.EOF
 		}
@@ -125,6 +127,7 @@ func (f *follower) Next() (source.Batch, error) {
 	if b, ok := <-f.batches; ok {
 		return b, nil
 	}
+	f.relay.Repanic()
 	return source.Batch{}, f.err
 }
 

@@ -73,6 +73,7 @@ func (o *options) newAnalysis(now time.Time) (*analysis, error) {
 		return nil, cli.UsageErrorf("--since %s is not before --until %s", &o.since, &o.until)
 	}
 
+	options.Panics = o.panics
 	options.IgnoredStreams = o.ignoredStreams
 	options.Since = a.since
 	options.Until = a.until

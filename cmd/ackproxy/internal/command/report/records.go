@@ -75,6 +75,9 @@ func (o *options) describeGaps(report *findings.Report, brokersNote string) (gap
 		}
 	}
 
+	if report.Failure != "" {
+		gaps = append(gaps, report.Failure)
+	}
 	if brokersNote != "" {
 		gaps = append(gaps, brokersNote)
 	}

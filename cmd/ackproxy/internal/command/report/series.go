@@ -26,6 +26,8 @@ func (o *options) addTimelines(cmd *cobra.Command, brokers *kgo.Client, log *ana
 			isOnlyTroubledGroup := g.InTrouble() && troubled == 1
 			if isOnlyTroubledGroup || doubtful || isRequested {
 				g.Series = log.Series(g.Group)
+			}
+			if g.Series != nil {
 				times = append(append(times, g.Series.Columns...), g.Series.Until)
 			}
 		}

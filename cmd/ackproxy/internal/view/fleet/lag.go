@@ -73,7 +73,9 @@ func (p *Page) WatchLag(ctx context.Context, source *kgo.Client, warn source.War
 			served = p.monitor.servedGroups()
 		}
 
-		reached, err := p.lag.refreshSnapshot(ctx, source, served)
+		var reached bool
+		var err error
+		p.live.GuardLagQuery(&p.lag.Lag, func() { reached, err = p.lag.refreshSnapshot(ctx, source, served) })
 		pause := live.LagPollInterval(0)
 		if reached { // brokers that are down are not burdened, and should be missed only briefly
 			pause = live.LagPollInterval(time.Since(began))
@@ -89,7 +91,9 @@ func (p *Page) WatchLag(ctx context.Context, source *kgo.Client, warn source.War
 		}
 
 		nextRound := time.After(pause)
-		p.lag.rotationErr = p.lag.snapshots.refreshOldest(ctx, source, p.lag.rotatingGroups, &p.lag.Markers)
+		p.live.GuardLagQuery(&p.lag.Lag, func() {
+			p.lag.rotationErr = p.lag.snapshots.refreshOldest(ctx, source, p.lag.rotatingGroups, &p.lag.Markers)
+		})
 		select {
 		case <-nextRound:
 		case <-ctx.Done():

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log"
 	"net/http"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -140,7 +141,9 @@ func (p *Page) Handler(anywhere bool, more ...prometheus.Collector) http.Handler
 		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	metrics.MustRegister(more...)
 	mux := http.NewServeMux()
-	mux.Handle("GET /metrics", promhttp.HandlerFor(metrics, promhttp.HandlerOpts{MaxRequestsInFlight: 4}))
+	// The registry turns a collector's panic into an error with the stack.
+	options := promhttp.HandlerOpts{MaxRequestsInFlight: 4, ErrorLog: log.Default()}
+	mux.Handle("GET /metrics", promhttp.HandlerFor(metrics, options))
 	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "ok") })
 	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, r *http.Request) {
 		if p.monitor != nil && !p.monitor.topicStatus().Connected && !p.awaitsFirstProxy(r.Context()) {

@@ -14,6 +14,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/inspect/timeline"
 	"github.com/ackproxy/ackproxy/internal/inspect/triage"
 	"github.com/ackproxy/ackproxy/internal/util/english"
+	"github.com/ackproxy/ackproxy/internal/util/panics"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
@@ -47,9 +48,9 @@ type analysis struct {
 	lagHistory  func(group string) []LagSample // may be nil
 }
 
-func newAnalysis(sink string) analysis {
+func newAnalysis(sink string, panicLog *panics.Log) analysis {
 	return analysis{
-		analyzer:  findings.New(ledger.Options{Window: FindingsWindow, Sink: sink}),
+		analyzer:  findings.New(ledger.Options{Window: FindingsWindow, Sink: sink, Panics: panicLog}),
 		latest:    &findings.Report{},
 		startedAt: time.Now(),
 	}
@@ -133,8 +134,10 @@ func (f *feed) cachedReport(now time.Time, cfg *Config) *findings.Report {
 	}
 
 	began := time.Now()
-	a.latest = a.analyzer.Snapshot(outside)
-	a.groups = triage.Groups(a.latest)
+	a.analyzer.UseSnapshot(outside, func(r *findings.Report) {
+		a.latest = r
+		a.groups = triage.Groups(r)
+	})
 	a.troubled = slices.DeleteFunc(slices.Clone(a.groups), func(g triage.Group) bool { return !g.InTrouble() })
 	a.series = map[string]seriesView{}
 
@@ -160,6 +163,9 @@ func (a *analysis) groupTimeline(group string) seriesView {
 	}
 	if _, known := a.series[group]; !known {
 		series := a.analyzer.Series(group)
+		if series == nil {
+			return seriesView{}
+		}
 		chart := buildChart(series, a.latest, group)
 		chart.LagAt = max(a.brokersQueriedAt.UnixMilli(), 0)
 		if a.lagHistory != nil && len(series.Columns) > 0 {

@@ -3,6 +3,7 @@ package live
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -64,6 +65,15 @@ func (l *Lag) StoreWithOlder(snapshot *sharelag.Snapshot, older map[string]*shar
 	all := latest.WithOlder(older)
 	l.history.add(all)
 	l.latest.Store(all)
+}
+
+var errLagQueryPanicked = errors.New("an internal error has stopped the query")
+
+// GuardLagQuery calls query, which stores snapshots in lag. After a panic, the lag is unknown rather than stale.
+func (l *Live) GuardLagQuery(lag *Lag, query func()) {
+	if !l.panics.Guard("the query for the lag", query) {
+		lag.latest.Store(&sharelag.Snapshot{At: time.Now(), Err: errLagQueryPanicked})
+	}
 }
 
 // LagPollInterval returns how long to wait after a snapshot. A cluster that needs long for it is asked less often.

@@ -85,7 +85,7 @@ type holding struct {
 }
 
 func newModel() *model {
-	m := &model{notes: noteSet{}, chaos: map[string]Note{}, rates: newRates(), analysis: newAnalysis("")}
+	m := &model{notes: noteSet{}, chaos: map[string]Note{}, rates: newRates(), analysis: newAnalysis("", nil)}
 	m.groupRates, _ = simplelru.NewLRU[string, *rates](maxGroups, nil)
 	m.windows, _ = simplelru.NewLRU(maxWindows, func(_ windowKey, w *partitionWindow) { m.size -= w.size })
 	m.facts, _ = simplelru.NewLRU[string, *groupFacts](maxWindows, nil)
@@ -98,6 +98,10 @@ func newModel() *model {
 // addEvent applies an event.
 func (m *model) addEvent(e *story.Event) {
 	m.analysis.analyzer.Add(e)
+	m.analysis.analyzer.Guard(e.Target.Group, func() { m.applyEvent(e) })
+}
+
+func (m *model) applyEvent(e *story.Event) {
 	m.lastEventAt = max(m.lastEventAt, micros.FromTime(e.At()))
 	m.recordUnansweredFetches(e)
 
