@@ -15,11 +15,20 @@ var (
 	jaasEscape = regexp.MustCompile(`\\([0-3][0-7]{2}|[0-7]{1,2}|.)`)
 )
 
+// publicOption matches the options whose values are certainly no secrets.
+var publicOption = regexp.MustCompile(
+	`^(clientId|scope|username|serviceName|oauth\.(client\.id|scope|audience)|aws(ProfileName|StsRegion))$`)
+
+// splitJAAS returns the tokens of sasl.jaas.config, without its comments.
+func splitJAAS(text string) []string {
+	isComment := func(token string) bool { return token[0] == '/' }
+	return slices.DeleteFunc(jaasToken.FindAllString(text, -1), isComment)
+}
+
 // parseJAAS returns the authentication module of sasl.jaas.config, and its options. An error repeats nothing of the
 // text, which has the password.
 func parseJAAS(text string) (module string, options map[string]string, err error) {
-	isComment := func(token string) bool { return token[0] == '/' }
-	tokens := slices.DeleteFunc(jaasToken.FindAllString(text, -1), isComment)
+	tokens := splitJAAS(text)
 	end := slices.Index(tokens, ";")
 	switch {
 	case end < 0 && strings.HasSuffix(text, ";"):
@@ -57,6 +66,27 @@ func hasWrongQuotes(text string) bool {
 			return true
 		}
 		previousValueEnd = bounds[1]
+	}
+	return false
+}
+
+// followsUnquotedSecret reports whether the name of an option comes after a value without quotes that may be a secret.
+// If the secret has a space, the name is a part of it.
+func followsUnquotedSecret(text, name string) bool {
+	tokens := splitJAAS(text)
+	hasUnquotedSecret := false
+	for i := 1; i+1 < len(tokens); i++ {
+		if tokens[i] != "=" {
+			continue
+		}
+
+		option, value := unquoteJAASToken(tokens[i-1]), tokens[i+1]
+		if hasUnquotedSecret && option == name {
+			return true
+		}
+		if value == unquoteJAASToken(value) && !publicOption.MatchString(option) {
+			hasUnquotedSecret = true
+		}
 	}
 	return false
 }

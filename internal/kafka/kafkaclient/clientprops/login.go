@@ -62,13 +62,14 @@ var (
 
 // refuseUnknownOptions reports the options that the pattern does not match.
 func (r *reader) refuseUnknownOptions(options loginOptions, known *regexp.Regexp, hint string) {
-	mayBeSecret := hasWrongQuotes(r.propertyValue(keyJAAS))
+	text := r.propertyValue(keyJAAS)
+	mayBeSecret := func(name string) bool { return hasWrongQuotes(text) || followsUnquotedSecret(text, name) }
 	var names []string
 	var hasHiddenName bool
 	for _, name := range slices.Sorted(maps.Keys(options)) {
 		switch {
 		case known.MatchString(name), leftoverOption.MatchString(name):
-		case mayBeSecret && !identityOption.MatchString(name):
+		case !identityOption.MatchString(name) && mayBeSecret(name):
 			hasHiddenName = true
 		case javaName.MatchString(name):
 			names = append(names, name)
@@ -81,7 +82,8 @@ func (r *reader) refuseUnknownOptions(options loginOptions, known *regexp.Regexp
 		r.addError(keyJAAS, fmt.Sprintf("ackproxy does not support %s, and might authenticate as somebody else without it",
 			strings.Join(names, ", ")), hint)
 	} else if hasHiddenName {
-		r.addError(keyJAAS, "has a lost or doubled quote, or no space between two options", jaasHint)
+		r.addError(keyJAAS, "has a lost or doubled quote, no space between two options, "+
+			"or an unknown option after a value without quotes", jaasHint)
 	}
 }
 
