@@ -75,7 +75,8 @@ func TestCommandsWithAnAssertion(t *testing.T) {
 	validate := func(args ...string) []string { return append([]string{"validate", "--online"}, args...) }
 	const subject = `sub "` + oauthtest.Subject + `"`
 
-	r.wantOutput(t, validate("--command-config", properties), 0, "OAuth token for kafka_client: "+subject, "another claim")
+	r.wantOutput(t, validate("--command-config", properties), 0, "OAuth token for kafka_client: "+subject,
+		"only the brokers know the principal", "another claim", "identity pool")
 	r.wantOutput(t, validate("--command-config", properties, "-o", "json"), 0, oauthtest.Subject, `"used_by"`)
 	r.wantOutput(t, validate("--command-config", properties, "--from", "kafka:audit"), 0, subject)
 	r.wantOutput(t, validate("-c", config(r.sasl(""))), 0, "audit sink kafka:audit: "+subject)

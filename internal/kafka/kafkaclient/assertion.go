@@ -5,9 +5,11 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"sync"
 
 	"golang.org/x/oauth2"
 
+	"github.com/ackproxy/ackproxy/internal/certs"
 	"github.com/ackproxy/ackproxy/internal/settings"
 )
 
@@ -38,8 +40,34 @@ func (a assertionFile) read(context.Context) (id, assertion string, err error) {
 // useAssertion makes the endpoint read the file for each token.
 func (e *tokenEndpoint) useAssertion(file assertionFile) {
 	e.authStyle = assertionInForm
-	e.assertionType = cmp.Or(file.assertionType, jwtAssertionType)
+	e.assertion = file
+	e.assertion.assertionType = cmp.Or(file.assertionType, jwtAssertionType)
 	e.credentials = file.read
+}
+
+// assertionTokens has a *credentialCache[string] for each assertionRequest of this process.
+var assertionTokens sync.Map
+
+// assertionRequest has all that decides which token an assertion gets, and from whom.
+type assertionRequest struct {
+	assertion assertionFile
+	url, form string
+	ca        string
+	caSecrets certs.Secrets
+}
+
+// shareTokenCache returns the first cache that was made for the endpoint's request. The clients of a process must share
+// their token, because some providers take each assertion only once.
+func (e *tokenEndpoint) shareTokenCache(own *credentialCache[string]) *credentialCache[string] {
+	request := assertionRequest{
+		assertion: e.assertion,
+		url:       e.url,
+		form:      e.form.Encode(),
+		ca:        e.ca,
+		caSecrets: e.caSecrets,
+	}
+	shared, _ := assertionTokens.LoadOrStore(request, own)
+	return shared.(*credentialCache[string])
 }
 
 // newAssertionTokenSource reads the file once, so that a wrong path shows before the first connection. Only the

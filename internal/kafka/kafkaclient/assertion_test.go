@@ -10,6 +10,7 @@ import (
 	"net/url"
 	"os"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -99,6 +100,43 @@ func TestAssertionForms(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestClientsShareTheTokenOfAnAssertion(t *testing.T) {
+	t.Parallel()
+	var used sync.Map
+	provider := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		identity := r.FormValue("client_assertion") + r.FormValue("client_id") + r.FormValue("scope")
+		if _, isReused := used.LoadOrStore(identity, true); isReused {
+			http.Error(w, `{"error": "invalid_client"}`, http.StatusBadRequest)
+			return
+		}
+		fmt.Fprintf(w, `{"access_token": %q, "expires_in": 3600}`, identity)
+	}))
+	defer provider.Close()
+
+	file, otherFile := writeFile(t, "one"), writeFile(t, "two")
+	var clients sync.WaitGroup
+	for wantToken, s := range map[string]SASL{
+		"one":      {ClientAssertionFile: file},
+		"two":      {ClientAssertionFile: otherFile},
+		"oneshop":  {ClientAssertionFile: file, ClientID: "shop"},
+		"onewrite": {ClientAssertionFile: file, Scope: "write"},
+	} {
+		s.Mechanism = oauthBearer
+		s.TokenURL = provider.URL
+		for range 4 {
+			login := mechanismOf(t, Cluster{SASL: &s})
+			clients.Go(func() {
+				_, message, err := login.Authenticate(t.Context(), "broker")
+				if err != nil || !strings.Contains(string(message), "Bearer "+wantToken+"\x01") {
+					t.Errorf("got %q, %v; want the token %s", message, err, wantToken)
+				}
+			})
+		}
+	}
+	clients.Wait()
 }
 
 func TestBadAssertionFileHeals(t *testing.T) {

@@ -53,7 +53,7 @@ type tokenEndpoint struct {
 	authStyle   authStyle
 	credentials func(context.Context) (id, secret string, err error)
 
-	assertionType string // for assertionInForm
+	assertion assertionFile // for assertionInForm
 
 	decodesHeader atomic.Bool // for eitherHeader: the endpoint's last token was for the encoded header
 }
@@ -79,6 +79,10 @@ func (e *tokenEndpoint) newTokenSource() (*tokenSource, error) {
 			DisableKeepAlives: true,
 		})
 	}}
+	if e.authStyle == assertionInForm {
+		cache = e.shareTokenCache(cache)
+	}
+
 	token := func(ctx context.Context) (string, error) {
 		token, err := cache.getOrFetch(ctx)
 		if err != nil { // not wrapped: it would pass for an error of the broker's connection
@@ -224,7 +228,7 @@ func (e *tokenEndpoint) requestToken(
 		request.ClientSecret = ""
 		request.EndpointParams = url.Values{}
 		maps.Copy(request.EndpointParams, e.form)
-		request.EndpointParams.Set("client_assertion_type", e.assertionType)
+		request.EndpointParams.Set("client_assertion_type", e.assertion.assertionType)
 		request.EndpointParams.Set("client_assertion", secret)
 	case verbatimHeader:
 		transport = basicAuthTransport{RoundTripper: transport, username: id, password: secret}

@@ -88,6 +88,6 @@ func findTokenSubjects(ctx context.Context, clusters []namedCluster) (all []toke
 
 func (r tokenReport) print(w io.Writer) {
 	fmt.Fprintf(w, "OAuth token for %s: sub %q\n", term.Visible(strings.Join(r.UsedBy, ", ")), r.Subject)
-	fmt.Fprintln(w, "  note: brokers use sub as the principal for ACLs, "+
-		"unless their sasl.oauthbearer.sub.claim.name names another claim")
+	fmt.Fprintln(w, "  note: only the brokers know the principal for ACLs. Apache Kafka takes sub or another claim "+
+		"(sasl.oauthbearer.sub.claim.name), and Confluent Cloud takes the identity pool")
 }
