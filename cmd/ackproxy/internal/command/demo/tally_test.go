@@ -51,6 +51,18 @@ func outcome(t *tally, lines []string) Result {
 	return r
 }
 
+// A redrive leaves transaction markers, which the client library acknowledges as gaps.
+func TestGapsAreNoInventedAcknowledgements(t *testing.T) {
+	t.Parallel()
+	for kind, wantMatch := range map[string]bool{"gap": true, "accept": false} {
+		tally, lines := played()
+		lines = append(lines, auditLine("id1", "orders", 0, 5, 5, kind, "share_fetch", "accepted"))
+		if got := outcome(tally, lines); got.Match != wantMatch {
+			t.Errorf("%s that no member has sent: got %+v, want a match: %v", kind, got, wantMatch)
+		}
+	}
+}
+
 func TestTallyMatches(t *testing.T) {
 	t.Parallel()
 	got := outcome(played())
