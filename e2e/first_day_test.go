@@ -174,11 +174,11 @@ func followFirstDay(t *testing.T, existing existingACLs, login loginFunc) {
 
 	var denials []string
 	if existing.protectsOrders {
-		denials = append(denials, "reader.properties --topic orders")
+		denials = append(denials, "reader.properties --topic orders", "reader.properties --topic dlq.orders")
 	}
 	if existing.deniesByDefault {
 		denials = append(denials, "client.properties --topic payroll", "client.properties --topic dlq.payroll",
-			"client.properties --topic ackproxy.audit", "reader.properties --topic dlq.orders")
+			"client.properties --topic ackproxy.audit")
 	}
 	for _, denied := range denials {
 		shell("! ackproxy dlq show --command-config "+denied, "TOPIC_AUTHORIZATION_FAILED")

@@ -2,6 +2,10 @@ package setup
 
 import (
 	"math"
+	"net"
+	"regexp"
+	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -73,6 +77,63 @@ func openBroker(t *testing.T, exception kmsg.Response) *kfake.Cluster {
 		})
 	}
 	return cluster
+}
+
+// protectTopics makes an open broker deny the topics that begin with "pay". Only some topics exist.
+func protectTopics(cluster *kfake.Cluster, existing ...string) {
+	host, port, _ := net.SplitHostPort(cluster.ListenAddrs()[0])
+	portNumber, _ := strconv.Atoi(port)
+	cluster.ControlKey(kmsg.Metadata.Int16(), func(request kmsg.Request) (kmsg.Response, error, bool) {
+		cluster.KeepControl()
+		req := request.(*kmsg.MetadataRequest)
+		resp := req.ResponseKind().(*kmsg.MetadataResponse)
+		resp.Brokers = []kmsg.MetadataResponseBroker{{Host: host, Port: int32(portNumber)}}
+
+		var names []string
+		for _, topic := range req.Topics {
+			names = append(names, *topic.Topic)
+		}
+		if req.Topics == nil {
+			names = existing
+		}
+
+		for _, name := range names {
+			topic := kmsg.MetadataResponseTopic{Topic: &name, AuthorizedOperations: math.MaxInt32}
+			if strings.HasPrefix(name, "pay") {
+				topic.ErrorCode = kerr.TopicAuthorizationFailed.Code
+			} else if !slices.Contains(existing, name) {
+				topic.ErrorCode = kerr.UnknownTopicOrPartition.Code
+			}
+			resp.Topics = append(resp.Topics, topic)
+		}
+		return resp, nil, true
+	})
+}
+
+func TestDLQOfAProtectedTopic(t *testing.T) {
+	cluster := openBroker(t, &kmsg.EndTxnResponse{})
+	protectTopics(cluster, "dlq.payroll", "dlq.pay.old.eu")
+	properties := propertiesFor(t, cluster)
+
+	const protects, staysOpen = "so the script protects it", "its dead letters in the topic "
+	for flags, c := range map[string]struct{ wantGrant, wantText string }{
+		"--topic=pay":                      {"--topic dlq.pay", protects},
+		"--topic=pay,news":                 {"--topic dlq.pay", protects},
+		"--topic=pay.new.*":                {"--topic dlq.pay.new. --resource-pattern-type prefixed", protects},
+		"--topic=pay --dlq-topic=dlq.shop": {"--topic dlq.shop", protects},
+		"--topic=news":                     {"", `topic "dlq.news"`},
+		"--topic=payroll":                  {"", staysOpen + `"dlq.payroll"`},
+		"--topic=pay.old.*":                {"", staysOpen + `"dlq.pay.old.*"`},
+		"--topic=pay --dlq-topic=dlq.x*":   {"", staysOpen + `"dlq.x*"`},
+	} {
+		for _, role := range []string{roleProxy, roleOperator} {
+			args := strings.Fields("acls --principal=shop --group=g --role=" + role + " " + flags)
+			script := wantResult(t, 0, c.wantText, append(args, "--user-config", properties)...)
+			if got := regexp.MustCompile(`--topic dlq.*`).FindString(script); got != c.wantGrant {
+				t.Errorf("%s, %s: got the grant %q, want %q", role, flags, got, c.wantGrant)
+			}
+		}
+	}
 }
 
 func TestDenialsOfAnotherClusterProveNothing(t *testing.T) {

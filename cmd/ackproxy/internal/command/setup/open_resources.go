@@ -1,12 +1,15 @@
 package setup
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
 	"github.com/ackproxy/ackproxy/internal/kafka/kafkaclient"
@@ -33,7 +36,8 @@ func (g grant) resources() (all []resource) {
 	return all
 }
 
-// findOpenResources returns the resources on which the brokers deny the user of --user-config nothing.
+// findOpenResources returns the resources on which the brokers deny the user of --user-config nothing, except
+// the DLQ topics that the script is to protect.
 func (o *aclOptions) findOpenResources(cmd *cobra.Command, grants []grant) (open []resource, err error) {
 	defer cli.AwaitBrokers(cmd)()
 	client, err := o.connectAsUser(cmd)
@@ -55,7 +59,66 @@ func (o *aclOptions) findOpenResources(cmd *cobra.Command, grants []grant) (open
 			}
 		}
 	}
-	return open, nil
+
+	unused, err := o.findUnusedDLQsOfProtectedTopics(cmd.Context(), client, open)
+	if err != nil {
+		return nil, cli.Failed(fmt.Errorf("no command was printed, because the DLQ topics cannot be checked: %w", err))
+	}
+	for _, r := range unused {
+		cmd.PrintErrf("note: the DLQ %s does not exist yet, and its source topic has ACLs, so the script protects it. "+
+			"Every proxy and operator of that topic then needs its role, so run this command for each of them.\n", r)
+	}
+	return slices.DeleteFunc(open, func(r resource) bool { return slices.Contains(unused, r) }), nil
+}
+
+// isDLQOfProtectedTopic reports whether a resource gets the dead letters of a topic that is not open.
+func (o *aclOptions) isDLQOfProtectedTopic(r resource, open []resource) bool {
+	if r.resourceType != "topic" || !slices.Contains(o.dlqTopics, r.name) {
+		return false
+	}
+
+	isProtected := func(name string) bool { return !slices.Contains(open, resource{resourceType: "topic", name: name}) }
+	if source, isNamedAfterSource := o.sourceOfDLQ(r.name); isNamedAfterSource {
+		return isProtected(source)
+	}
+	return slices.ContainsFunc(o.topics, isProtected)
+}
+
+func (o *aclOptions) sourceOfDLQ(name string) (source string, isNamedAfterSource bool) {
+	source, hasPrefix := strings.CutPrefix(name, defaultDLQPrefix)
+	return source, hasPrefix && slices.Contains(o.topics, source)
+}
+
+// findUnusedDLQsOfProtectedTopics returns the open DLQ topics that have no users whom an ACL could lock out, because
+// they do not exist. Otherwise everyone could read the rejected records of a protected topic there.
+func (o *aclOptions) findUnusedDLQsOfProtectedTopics(
+	ctx context.Context,
+	client *kgo.Client,
+	open []resource,
+) ([]resource, error) {
+	candidates := slices.DeleteFunc(slices.Clone(open), func(r resource) bool {
+		_, isNamedAfterSource := o.sourceOfDLQ(r.name)
+		mayCoverOtherTeams := strings.HasSuffix(r.name, "*") && !isNamedAfterSource
+		return mayCoverOtherTeams || !o.isDLQOfProtectedTopic(r, open)
+	})
+	if len(candidates) == 0 {
+		return nil, nil
+	}
+
+	// The brokers hide only topics that have ACLs already.
+	ctx, cancel := kafkaclient.WithAttemptTimeout(ctx, client, queryTimeout)
+	defer cancel()
+	existing, err := kadm.NewClient(client).ListTopics(ctx)
+	if err != nil {
+		return nil, err
+	}
+
+	return slices.DeleteFunc(candidates, func(r resource) bool {
+		prefix, isPrefix := strings.CutSuffix(r.name, "*")
+		return slices.ContainsFunc(existing.Names(), func(topic string) bool {
+			return topic == r.name || (isPrefix && strings.HasPrefix(topic, prefix))
+		})
+	}), nil
 }
 
 func withoutResources(grants []grant, omitted []resource) (remaining []grant) {
@@ -84,11 +147,11 @@ func (o *aclOptions) explainOpenResources(cmd *cobra.Command, open []resource) {
 	cmd.PrintErrln("Unless the user is a super user or has such ACLs already, they are open, and stay open to everyone.\n" +
 		"If one of them gets its first ACL later, run this command again.")
 
-	isOpenTopic := func(name string) bool { return slices.Contains(open, resource{resourceType: "topic", name: name}) }
-	isProtectedTopic := func(name string) bool { return !isOpenTopic(name) }
-	if slices.ContainsFunc(o.topics, isProtectedTopic) && slices.ContainsFunc(o.dlqTopics, isOpenTopic) {
-		cmd.PrintErrln("warning: a source topic has ACLs, but everyone can read and write the dead letters in an open " +
-			"DLQ topic (see \"Open clusters\" in docs/reference/permissions.md)")
+	for _, r := range open {
+		if o.isDLQOfProtectedTopic(r, open) {
+			cmd.PrintErrf("warning: a source topic has ACLs, but everyone can read and write its dead letters in the %s. "+
+				"An ACL could lock its users out (see \"Open clusters\" in docs/reference/permissions.md)\n", r)
+		}
 	}
 
 	requested := slices.Concat(o.topics, o.dlqTopics, o.groups)
