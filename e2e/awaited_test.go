@@ -192,9 +192,10 @@ func renews(_ *testing.T, h *holder) {
 
 func signalled(t *testing.T, h *holder) {
 	testkit.Within(t, time.Minute, "the first signal to be taken", func() bool { return strings.Contains(h.gate.Logs(1000), `"message":"draining`) })
-	if err := syscall.Kill(h.gate.PID(), syscall.SIGTERM); err != nil {
-		t.Error(err)
-	}
+	testkit.Within(t, time.Minute, "a signal to count as the second", func() bool {
+		_ = syscall.Kill(h.gate.PID(), syscall.SIGTERM) // an earlier one may have ended the proxy
+		return strings.Contains(h.gate.Logs(1000), "stopping at once")
+	})
 }
 
 // killed kills the broker. Its locks are gone.

@@ -4,9 +4,7 @@ import (
 	"cmp"
 	"context"
 	"os"
-	"os/signal"
 	"strings"
-	"syscall"
 
 	"github.com/spf13/cobra"
 
@@ -161,8 +159,7 @@ func handleInterruptSignals(parent context.Context) (ctx context.Context, stop c
 
 	ctx, cancel := context.WithCancel(parent)
 	stop = make(chan struct{})
-	signals := make(chan os.Signal, 2)
-	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
+	signals, stopSignals := cli.NotifyStopSignals()
 	go func() {
 		for _, act := range []func(){func() { close(stop) }, cancel} {
 			select {
@@ -173,5 +170,5 @@ func handleInterruptSignals(parent context.Context) (ctx context.Context, stop c
 			}
 		}
 	}()
-	return ctx, stop, func() { signal.Stop(signals); cancel() }
+	return ctx, stop, func() { stopSignals(); cancel() }
 }

@@ -93,8 +93,9 @@ func TestHungReaderOfTheLog(t *testing.T) {
 				return
 			}
 
-			for _, s := range signals {
-				p.Signal(s)
+			p.Signal(signals[0])
+			for _, s := range signals[1:] {
+				defer signalRepeatedly(p, s)()
 			}
 			defer time.AfterFunc(2*clitest.Timeout, func() { p.Cmd.Process.Kill() }).Stop()
 

@@ -1,0 +1,54 @@
+package run
+
+import (
+	"context"
+	"os"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/clitest"
+	"github.com/ackproxy/ackproxy/internal/util/contexts"
+)
+
+// Ctrl-C reaches the proxy and the reader of its standard output, in any order.
+func TestSignalToTheWholePipelineIsNoFailure(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		signals := make(chan os.Signal, 1)
+		if err := failUnlessSignalled(signals); err == nil {
+			t.Error("without a signal: got no error, want one")
+		}
+
+		time.AfterFunc(time.Millisecond, func() { signals <- syscall.SIGINT })
+		if err := failUnlessSignalled(signals); err != nil || len(signals) > 0 {
+			t.Errorf("with a signal: got %v, want no error, and no signal left that ends the drain", err)
+		}
+	})
+}
+
+// signalRepeatedly makes a second signal. Nothing shows from outside when the proxy takes a signal for a new one.
+func signalRepeatedly(p *clitest.Instance, s os.Signal) (stop func()) {
+	ctx, stop := context.WithCancel(context.Background())
+	go func() {
+		for contexts.Sleep(ctx, 2*cli.SameSignalWindow) == nil {
+			_ = p.Cmd.Process.Signal(s) // the process may have ended
+		}
+	}()
+	return stop
+}
+
+// GNU timeout signals its child, and then the child's process group. Different signals stand for that here, because
+// the kernel may merge equal ones.
+func TestSignalsAtOnceDrain(t *testing.T) {
+	t.Parallel()
+	p := clitest.Start(t, "--upstream", orders(t), "--audit", "none", "--admin", "none")
+	holdOne(t, p.Address)
+	for _, s := range []os.Signal{syscall.SIGSTOP, syscall.SIGTERM, syscall.SIGINT, syscall.SIGCONT} {
+		p.Signal(s)
+	}
+	p.AwaitLogLine("message", "draining")
+	p.AwaitLogLine("message", "draining") // logged again after a second
+	p.Signal(syscall.SIGKILL)
+}
