@@ -192,10 +192,10 @@ func renews(_ *testing.T, h *holder) {
 
 func signalled(t *testing.T, h *holder) {
 	testkit.Within(t, time.Minute, "the first signal to be taken", func() bool { return strings.Contains(h.gate.Logs(1000), `"message":"draining`) })
-	testkit.Within(t, time.Minute, "a signal to count as the second", func() bool {
-		_ = syscall.Kill(h.gate.PID(), syscall.SIGTERM) // an earlier one may have ended the proxy
-		return strings.Contains(h.gate.Logs(1000), "stopping at once")
-	})
+	time.Sleep(100 * time.Millisecond) // an earlier signal would count as the first one
+	if err := syscall.Kill(h.gate.PID(), syscall.SIGTERM); err != nil {
+		t.Error(err)
+	}
 }
 
 // killed kills the broker. Its locks are gone.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"net/http"
 	"os"
 	"regexp"
 	"strings"
@@ -19,12 +20,13 @@ import (
 
 // withHungReader starts a proxy whose standard output and error go to one full pipe. With untilDropped, the
 // queue of its log has overflowed too, which takes thousands of connections.
-func withHungReader(t *testing.T, untilDropped bool) (p *clitest.Instance, output *os.File) {
+func withHungReader(t *testing.T, untilDropped bool, env ...string) (p *clitest.Instance, output *os.File) {
 	port := testkit.Ports(t, 3)
 	p = &clitest.Instance{T: t, Address: fmt.Sprint("127.0.0.1:", port), Admin: fmt.Sprint("127.0.0.1:", port+1)}
 	p.Cmd = clitest.Command(t, "run", "--listen", p.Address, "--admin", p.Admin, "--broker-ports", fmt.Sprint(port+2),
 		"--upstream", testkit.Broker(t).ListenAddrs()[0])
 	p.Cmd.Env = append(p.Cmd.Env, "ACKPROXY_LOG_LEVEL=debug")
+	p.Cmd.Env = append(p.Cmd.Env, env...)
 
 	output, input, err := os.Pipe()
 	if err != nil {
@@ -85,7 +87,11 @@ func TestHungReaderOfTheLog(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			p, output := withHungReader(t, signals == nil || !testing.Short())
+			var env []string
+			if len(signals) > 1 { // the drain must last until the second signal
+				env = append(env, "ACKPROXY_DRAIN_DELAY=1m")
+			}
+			p, output := withHungReader(t, signals == nil || !testing.Short(), env...)
 			p.AwaitHTTPStatus("/livez", 200)
 
 			if signals == nil {
@@ -93,9 +99,11 @@ func TestHungReaderOfTheLog(t *testing.T) {
 				return
 			}
 
+			p.AwaitHTTPStatus("/readyz", http.StatusOK)
 			p.Signal(signals[0])
 			for _, s := range signals[1:] {
-				defer signalRepeatedly(p, s)()
+				p.AwaitHTTPStatus("/readyz", http.StatusServiceUnavailable)
+				sendSecondSignal(p, s)
 			}
 			defer time.AfterFunc(2*clitest.Timeout, func() { p.Cmd.Process.Kill() }).Stop()
 

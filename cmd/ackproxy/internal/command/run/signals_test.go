@@ -1,7 +1,6 @@
 package run
 
 import (
-	"context"
 	"os"
 	"syscall"
 	"testing"
@@ -10,7 +9,6 @@ import (
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/clitest"
-	"github.com/ackproxy/ackproxy/internal/util/contexts"
 )
 
 // Ctrl-C reaches the proxy and the reader of its standard output, in any order.
@@ -28,15 +26,10 @@ func TestSignalToTheWholePipelineIsNoFailure(t *testing.T) {
 	})
 }
 
-// signalRepeatedly makes a second signal. Nothing shows from outside when the proxy takes a signal for a new one.
-func signalRepeatedly(p *clitest.Instance, s os.Signal) (stop func()) {
-	ctx, stop := context.WithCancel(context.Background())
-	go func() {
-		for contexts.Sleep(ctx, 2*cli.SameSignalWindow) == nil {
-			_ = p.Cmd.Process.Signal(s) // the process may have ended
-		}
-	}()
-	return stop
+// sendSecondSignal needs a proxy that is known to drain. Only time tells a second signal from a repeated first one.
+func sendSecondSignal(p *clitest.Instance, s os.Signal) {
+	time.Sleep(cli.SameSignalWindow)
+	p.Signal(s)
 }
 
 // GNU timeout signals its child, and then the child's process group. Different signals stand for that here, because
