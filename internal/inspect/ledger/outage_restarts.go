@@ -75,21 +75,50 @@ func (s *Stream) endOfOutageAtRunEnd(next *Stream) micros.Time {
 	return s.Last
 }
 
-// spanOfOpenOutage returns the span of an outage if neither its end nor the end of its run was logged. A later run of
-// the proxy shows that the run is over. The outage is then over too, unless the later run has started in it.
+// continuationInNextRun returns the outage as which the next run of a proxy has seen an outage, or nil.
+func (v *View) continuationInNextRun(t *Topic, run *Stream, o outage) *outage {
+	next := v.neighbours[run].next
+	if next == nil || !next.isRestartOf(run) {
+		return nil
+	}
+
+	i := slices.IndexFunc(next.outages, func(later outage) bool {
+		if later.broker == "" {
+			return next.isOutageSinceStart(later)
+		}
+		// A run tries a single broker only once a member has reconnected, after its back-off.
+		isEarly := later.from < next.startedAt.Add(micros.Minute)
+		return later.broker == o.broker && isEarly && !v.hasRespondedOnlyBefore(t.Group.Name, next, later)
+	})
+	if i < 0 {
+		return nil
+	}
+	return &next.outages[i]
+}
+
+// hasRespondedOnlyBefore reports whether the last response of a broker to a group in a run came before an outage.
+func (v *View) hasRespondedOnlyBefore(group string, run *Stream, o outage) bool {
+	respondedAt := run.lastEmptyFetches[groupAtBroker{group: group, upstream: o.broker}]
+	for _, m := range v.ByGroup[group] {
+		for _, route := range m.Routes {
+			if m.Origin == run && route.upstream == o.broker {
+				respondedAt = max(respondedAt, route.lastEventAt)
+			}
+		}
+	}
+	return 0 < respondedAt && respondedAt < o.from
+}
+
+// spanOfOpenOutage returns the span of an outage whose end its run has not logged. A later run of the proxy shows that
+// the run is over. The outage is then over too, unless the later run has started in it.
 func (v *View) spanOfOpenOutage(t *Topic, run *Stream, o outage) Span {
-	for v.neighbours[run].next != nil {
-		next := v.neighbours[run].next
-		i := slices.IndexFunc(next.outages, func(later outage) bool {
-			return next.isOutageSinceStart(later) && (later.broker == o.broker || later.broker == "")
-		})
-		if i < 0 || !next.isRestartOf(run) {
+	for ; v.neighbours[run].next != nil; run = v.neighbours[run].next {
+		switch later := v.continuationInNextRun(t, run, o); {
+		case later == nil:
 			return Span{From: o.from, To: run.Last}
+		case later.to > 0:
+			return Span{From: o.from, To: later.to}
 		}
-		if endedAt := next.outages[i].to; endedAt > 0 {
-			return Span{From: o.from, To: endedAt}
-		}
-		run = next
 	}
 
 	if v.hasEnded(run) {
