@@ -58,6 +58,7 @@ func viewWithTimes(t *testing.T, l *logtest.Log, reset string, start int64, time
 	}
 
 	brokers.AddHistory(t.Context(), client, a.OffsetLookupTimes(), nil)
+	brokers.AddGroupHistory(t.Context(), client, a.RestartLookupTimes())
 	v := a.View(ExternalFacts{Brokers: brokers})
 	return v, v.Accounts[v.Topics()[0]][0]
 }

@@ -116,3 +116,37 @@ func describeRisk(v *View) string {
 	r := v.PauseRiskOf(v.Topics()[0])
 	return fmt.Sprint(r.Skipped, " ", r.Offsets, " ", r.Undelivered, " ", r.Unchecked)
 }
+
+// In each case, the group reads another topic from second 10 on, and restarts at 12. Records arrive in orders at 13
+// and 15, and its first delivery is the record from 60.
+func TestRecordsFromBeforeASubscriptionAreNotListed(t *testing.T) {
+	for name, c := range map[string]struct {
+		readerID string
+		deployAt float64 // when the first member leaves; 0 if it stays
+		want     string
+	}{
+		"a later deploy adds the topic":   {"new", 55, "[] 0 [] [0]"},
+		"the only restart adds the topic": {"new", 12, "[] 0 [] [0]"},
+		"the first member reads both":     {"old", 0, "[0] 2 [] []"},
+	} {
+		l := new(logtest.Log)
+		m := l.Member("pod-a")
+		m.Control(1, `"kind":"start"`)
+		m.ID = "old"
+		m.Topic = "payments"
+		m.Deliver(10, 0, 0, 1).Ack(11, "accept")
+		m.Close(12, logtest.Accepted)
+		if c.deployAt > 12 {
+			m.Deliver(50, 1, 1, 1).Ack(51, "accept")
+			m.Close(c.deployAt, logtest.Accepted)
+		}
+		m.ID = c.readerID
+		m.Topic = "orders"
+		m.Deliver(60, 3, 3, 1).Ack(61, "accept")
+
+		v, _ := viewWithTimes(t, l, "latest", 4, 2, 13, 15, 60)
+		if got := describeRisk(v); got != c.want {
+			t.Errorf("%s: the risk is %s, want %s", name, got, c.want)
+		}
+	}
+}
