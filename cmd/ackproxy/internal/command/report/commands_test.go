@@ -24,8 +24,8 @@ func outageWithDeadLetters() *logtest.Log {
 
 func TestMissingRulesFileIsNamedBeforeTheCommand(t *testing.T) {
 	for control, want := range map[string]string{
-		`"kind":"status","status":{"rules":[]}`: "ackproxy.io/rules instead.",
-		`"kind":"rules","file":""`:              "ackproxy.io/rules instead.",
+		`"kind":"status","status":{"rules":[]}`: "ackproxy.io/rules.",
+		`"kind":"rules","file":""`:              "ackproxy.io/rules.",
 		`"kind":"rules","file":"rules.yaml"`:    "--configmap NAMESPACE/NAME or --rules FILE.",
 	} {
 		l := outageWithDeadLetters()

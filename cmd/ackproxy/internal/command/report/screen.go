@@ -17,8 +17,8 @@ import (
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
-// This file fits a report on one screen. It drops details first, then notes, then the least urgent findings. The
-// verdict and the reasons to doubt it always stay.
+// This file fits a report on one screen. It drops the evidence of the less urgent findings first, then the checks,
+// the notes, the last evidence, and the least urgent findings. The verdict and the reasons to doubt it always stay.
 
 const (
 	screenRows    = 38 // leaves two of 40 rows for the command and the next prompt
@@ -29,9 +29,10 @@ const (
 
 // layout selects what a screen shows.
 type layout struct {
-	checks, evidence bool
-	crowded          bool // merge gaps, and leave out headings, advice that is not urgent and the differing reasons of checks
-	findings, notes  int
+	checks          bool
+	detailed        int  // how many of the most urgent findings have their evidence; the gaps count as one, and come last
+	crowded         bool // merge gaps, and leave out headings, advice that is not urgent and the differing reasons of checks
+	findings, notes int
 }
 
 // screen is the content of a report for a terminal.
@@ -53,10 +54,10 @@ func (p *printer) printFittedScreen(s *screen) {
 	s.rankFindingsAndRemarks()
 	l := layout{
 		checks:   true,
-		evidence: true,
 		findings: min(len(s.ranked), screenRows),
 		notes:    min(len(s.remarks), screenRows),
 	}
+	l.detailed = l.findings + 1
 
 	for {
 		text := p.captureOutput(func(p *printer) { p.printScreenWithLayout(s, l) })
@@ -72,12 +73,15 @@ func (l *layout) dropLeastImportantPart() (wasDropped bool) {
 	switch {
 	case l.notes > maxRemarksPerKind:
 		l.notes--
-	case l.checks:
+	case l.detailed > 1:
+		l.detailed--
+	case l.checks: // their room goes back to the evidence
 		l.checks = false
-	case l.evidence:
-		l.evidence = false
+		l.detailed = l.findings + 1
 	case l.notes > 0:
 		l.notes--
+	case l.detailed > 0:
+		l.detailed--
 	case !l.crowded:
 		l.crowded = true
 	case l.findings > 1:
@@ -216,15 +220,18 @@ func (p *printer) printScreenWithLayout(s *screen, l layout) {
 	shown := slices.Concat(slices.DeleteFunc(slices.Clone(s.ranked[:l.findings]), hasEnded),
 		slices.DeleteFunc(slices.Clone(s.ranked[:l.findings]), (*finding).MayBeOngoing))
 	printed := map[string]bool{}
+	followsEvidence := false
 	for i, f := range shown {
-		if i == 0 || l.evidence {
+		hasEvidence := slices.Index(s.ranked, f) < l.detailed
+		if i == 0 || hasEvidence || followsEvidence {
 			fmt.Fprintln(p.w)
 		}
+		followsEvidence = hasEvidence
 		beginsPeriod := i == 0 || hasEnded(f) != hasEnded(shown[i-1])
 		if beginsPeriod && !l.crowded { // each ended finding says so itself
 			p.printPeriodHeading(f)
 		}
-		p.printScreenFinding(f, l, printed)
+		p.printScreenFinding(f, l, hasEvidence, printed)
 	}
 
 	fmt.Fprintln(p.w)
@@ -302,7 +309,7 @@ func (p *printer) printUncheckedTopics(topics []findings.Topic, l layout) {
 func (p *printer) printLogGaps(gaps []*finding, l layout) {
 	used := 0
 	for i, f := range gaps {
-		text := p.captureOutput(func(p *printer) { p.printScreenFinding(f, l, map[string]bool{}) })
+		text := p.captureOutput(func(p *printer) { p.printScreenFinding(f, l, l.detailed > l.findings, map[string]bool{}) })
 		used += p.countTerminalRows(text)
 		if l.crowded && used > gapRows && i > 0 {
 			var proxies []string
@@ -320,7 +327,7 @@ func (p *printer) printLogGaps(gaps []*finding, l layout) {
 }
 
 // printScreenFinding leaves out the commands and advice that are in printed, and adds its own.
-func (p *printer) printScreenFinding(f *finding, l layout, printed map[string]bool) {
+func (p *printer) printScreenFinding(f *finding, l layout, hasEvidence bool, printed map[string]bool) {
 	isNew := func(text string) bool {
 		seen := printed[text]
 		printed[text] = true
@@ -329,7 +336,7 @@ func (p *printer) printScreenFinding(f *finding, l layout, printed map[string]bo
 
 	label := p.styledKindLabel(f.Kind) + "  "
 	advice := f.Advice
-	if l.evidence {
+	if hasEvidence {
 		p.printWrapped(term.Dim, label, indent, p.describeGroupAndPeriod(f))
 		p.printWrapped(term.Bold, indent, indent, f.Text)
 		for _, evidence := range f.Evidence {
@@ -346,7 +353,7 @@ func (p *printer) printScreenFinding(f *finding, l layout, printed map[string]bo
 
 	if printed[f.Command] && f.Remedy != nil {
 		advice = "The fix above also covers this finding."
-		if l.evidence {
+		if hasEvidence {
 			advice = strings.TrimSpace(f.AdviceBesideRemedy + " " + advice)
 		}
 	}
@@ -366,7 +373,7 @@ func (p *printer) printScreenFinding(f *finding, l layout, printed map[string]bo
 	if !l.crowded && isNew(strings.Join(f.Replay, "\n")) {
 		p.printReplayCommands(f.Replay, f.replayNote)
 	}
-	if l.evidence && f.Replay == nil && isNew(f.Next) {
+	if hasEvidence && f.Replay == nil && isNew(f.Next) {
 		p.printCommand("Inspect", f.Next)
 	}
 }

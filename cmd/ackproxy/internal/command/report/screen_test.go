@@ -144,3 +144,23 @@ func TestUsageErrorGetsNoGroupHint(t *testing.T) {
 		t.Errorf("got %+v, want the status 2 without a hint about --group", r)
 	}
 }
+
+func TestMostUrgentFindingsKeepTheirEvidence(t *testing.T) {
+	d := document{Report: &findings.Report{}}
+	for i := range 6 {
+		d.Findings = append(d.Findings, finding{Finding: findings.Finding{
+			Kind:     findings.Slow,
+			Text:     fmt.Sprintf("Finding %d.", i),
+			Evidence: slices.Repeat([]string{fmt.Sprintf("Evidence %d.", i)}, 8),
+			Ongoing:  true,
+		}})
+	}
+
+	p := &printer{width: screenColumns - 1, oneScreen: true}
+	text := p.captureOutput(func(p *printer) { p.printFittedScreen(&screen{document: &d}) })
+	for want, isShown := range map[string]bool{"Evidence 0.": true, "Evidence 1.": true, "Evidence 5.": false, "Finding 5.": true} {
+		if strings.Contains(text, want) != isShown || p.countTerminalRows(text) > screenRows {
+			t.Errorf("want one screen that shows %q: %v, got\n%s", want, isShown, text)
+		}
+	}
+}

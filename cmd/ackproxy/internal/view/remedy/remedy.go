@@ -37,9 +37,8 @@ func MissingPrerequisite(f *findings.Finding) string {
 	}
 	return "The command does not work yet. First give " + english.NamedList("proxy", f.NoRulesFile, 3) +
 		" a rules file, which needs a restart and can cause redeliveries. " +
-		`Create a file with the rules from the proxy's configuration, or with "rules: []" if there are none, and ` +
-		"restart the proxy with --rules FILE. In Kubernetes, name a ConfigMap in the pod's annotation " +
-		"ackproxy.io/rules instead."
+		`Start it with --rules FILE, which has its present rules or "rules: []". In Kubernetes, name a ConfigMap in ` +
+		"the pod's annotation ackproxy.io/rules."
 }
 
 // EndCommand returns the command that ends the rule of an active limit, or nothing.
