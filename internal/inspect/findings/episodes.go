@@ -72,10 +72,12 @@ func findFaultEpisodes(
 	return all
 }
 
+// recoveryFactor is by how much a fault must have become rarer to count as gone.
+const recoveryFactor = 10
+
 // hasRecoveredInLatest reports whether the latest minute of work came after the episode, and hardly has its fault. The
 // sum of a long episode falls only slowly, and a few large batches are too few trials to prove a recovery.
 func (e *episode) hasRecoveredInLatest(strata []intervalSamples) bool {
-	const recoveryFactor = 10
 	recentFrom := strata[len(strata)-1].end.Add(-micros.Minute)
 	var recent ledger.Sample
 	for i := len(strata) - 1; i >= e.end && strata[i].end > recentFrom; i-- {
@@ -85,6 +87,17 @@ func (e *episode) hasRecoveredInLatest(strata []intervalSamples) bool {
 	expectedFaults := e.subject.Rate() * float64(recent.Records)
 	return e.To <= recentFrom && expectedFaults >= minSampleRecords &&
 		recoveryFactor*float64(recent.Faulty) < expectedFaults
+}
+
+// hasRecoveredBeforeLull is hasRecoveredInLatest for a queue that has run dry. It takes Accepts, because a group that
+// gets no records, or fails in another way, has not recovered.
+func (d *degradation) hasRecoveredBeforeLull(v *ledger.View, work *ledger.Work) bool {
+	const minExpectedFaults = 3 // an episode that goes on has fewer only once in twenty times
+	now := v.LogCompleteUntil(work.Topic)
+	since := work.SumStartingIn(d.To, now)
+	expectedFaults := d.subject.Rate() * float64(since.Accepted)
+	return now.Sub(d.To) >= max(micros.Minute, 2*work.Topic.Lock) && expectedFaults >= minExpectedFaults &&
+		recoveryFactor*float64(since.SampleOf(d.fault).Faulty) < expectedFaults
 }
 
 // sampleDifferenceEvidence returns the logarithm of the likelihood ratio for "the samples differ". Each batch is one

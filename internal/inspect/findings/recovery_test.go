@@ -96,3 +96,40 @@ func TestPartialFailureNamesARateLimit(t *testing.T) {
 		}
 	}
 }
+
+// In each case, the last failure is at the second 160, and the report is 80 s later.
+func TestFailingEndsOnAQueueThatRunsDryAfterSomeAccepts(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		failingShare float64
+		then         string // the acknowledgement of the next 30 records; "" if there are none
+		isOngoing    bool
+	}{
+		"Accepts":                      {1, "accept", false},
+		"Accepts after some failures":  {0.3, "accept", false},
+		"nothing":                      {1, "", true},
+		"Releases in place of Rejects": {1, "release", true},
+	} {
+		l := thousandAccepted()
+		m := l.Member("pod-a")
+		w := newTraffic(1)
+		w.next = 1000
+		for at := 100.0; at < 160; at++ {
+			w.deliver(m, at, 10).AckEach(at+0.1, func(offset int64) string {
+				if float64(offset%10) < 10*c.failingShare {
+					return "reject"
+				}
+				return "accept"
+			})
+		}
+		if c.then != "" {
+			w.deliver(m, 166, 30).Ack(166.1, c.then)
+		}
+		m.Control(240, `"kind":"digest"`)
+
+		found := ofKind(reportOn(l.String(), ledger.Options{}, ledger.ExternalFacts{}), Failing)
+		if len(found) != 1 || found[0].Ongoing != c.isOngoing {
+			t.Errorf("%s: got %+v, want one finding, ongoing: %v", name, found, c.isOngoing)
+		}
+	}
+}

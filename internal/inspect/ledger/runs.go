@@ -86,3 +86,12 @@ func (v *View) mayRunHaveDiedSince(t *Topic, since micros.Time) bool {
 		return nextEventBy >= since && (run.isReplaced || isSilent)
 	})
 }
+
+func (l *ledgerState) groupRunsByProxy() map[string][]*Stream {
+	all := map[string][]*Stream{}
+	for _, s := range l.Streams {
+		proxy := coverage.ProxyOf(s.ID)
+		all[proxy] = append(all[proxy], s)
+	}
+	return all
+}

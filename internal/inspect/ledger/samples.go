@@ -155,30 +155,40 @@ func (t *Topic) Work() *Work {
 
 // Without returns the work of the other series.
 func (w *Work) Without(excluded func(*Series) bool) *Work {
-	rest := &Work{Topic: w.Topic, Partition: w.Partition, Width: w.Topic.Width}
-	byStart := map[micros.Time]int{}
+	return NewWork(w.Topic, w.Partition, slices.DeleteFunc(slices.Clone(w.Series), excluded))
+}
+
+// SeriesByPartition divides the series.
+func (w *Work) SeriesByPartition() map[*Partition][]*Series {
+	all := map[*Partition][]*Series{}
 	for _, s := range w.Series {
-		if excluded(s) {
-			continue
-		}
-		rest.Series = append(rest.Series, s)
+		all[s.Partition] = append(all[s.Partition], s)
+	}
+	return all
+}
+
+// NewWork sums up some series of a topic. p is nil unless the work is that of one partition.
+func NewWork(t *Topic, p *Partition, series []*Series) *Work {
+	w := &Work{Topic: t, Partition: p, Width: t.Width, Series: series}
+	byStart := map[micros.Time]int{}
+	for _, s := range series {
 		for i := range s.Cells {
 			byStart[s.Cells[i].Start] = 0
 		}
 	}
 
-	rest.Cells = make([]Cell, len(byStart))
+	w.Cells = make([]Cell, len(byStart))
 	for i, start := range slices.Sorted(maps.Keys(byStart)) {
-		rest.Cells[i].Start = start
+		w.Cells[i].Start = start
 		byStart[start] = i
 	}
 
-	for _, s := range rest.Series {
+	for _, s := range w.Series {
 		for i := range s.Cells {
-			rest.Cells[byStart[s.Cells[i].Start]].Add(&s.Cells[i])
+			w.Cells[byStart[s.Cells[i].Start]].Add(&s.Cells[i])
 		}
 	}
-	return rest
+	return w
 }
 
 // SumCells adds up cells.
