@@ -460,7 +460,7 @@ func TestLowerDeliveryLimit(t *testing.T) {
 	}
 
 	checkAnswers(t, a.Snapshot(ledger.ExternalFacts{}), "finding ok not_checked lost [delivery_limit:5]",
-		"assumes a delivery limit of 3")
+		"share.delivery.count.limit is above 3")
 	checkAnswers(t, a.Snapshot(limit("3")), "finding ok not_checked lost [delivery_limit:5]", "")
 	checkAnswers(t, a.Snapshot(limit("5")), "not_checked ok not_checked", "no redelivery of 5 offsets")
 	checkAnswers(t, a.Snapshot(ledger.ExternalFacts{OneProxy: true}), "not_checked ok not_checked", "DescribeConfigs")

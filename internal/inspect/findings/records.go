@@ -150,30 +150,12 @@ func newLostOrRepeatedFinding(
 	f.Text = fmt.Sprintf("%s will not be redelivered%s, and %s no dead letter from ackproxy.",
 		records, hedge, english.OneOrMany(all.Records, "has", "have"))
 	f.Details = describeDiscardedOrReplayedLosses(v, t)
-	f.Advice = replayAdvice(v) + " If the broker's own dead-letter queue is enabled, it may have these records."
+	f.Advice = adviseOnLoss(v, t, &f)
 
 	if f.Causes[ledger.CauseDeliveryLimit]+f.Causes[ledger.CauseAcceptedLate]+f.Causes[ledger.CauseEndNotLogged] > 0 {
 		f.Basis = Inferred // no broker reports that it archives a record
 	}
 
-	switch {
-	case f.Causes[ledger.CauseRejected] == 0:
-	case t.Breaker.Passed && t.Breaker.Last >= v.From:
-		f.Advice += " The dlq policy's circuit breaker was open, and let Rejects through without dead letters (its " +
-			"setting open: pass)."
-	default:
-		f.Advice += " To keep rejected records in future, use ackproxy's dlq policy."
-	}
-
-	if latest := all.Latest; latest.Partition.HasRestartedCount(latest.Offset) {
-		f.Advice = fmt.Sprintf("These records may have been accepted earlier, and then need no replay: record "+
-			"%s had a first delivery twice, as after an offset reset. Check a few with ackproxy explain. %s",
-			latest.Partition.Record(latest.Offset), f.Advice)
-	}
-	if f.Causes[ledger.CauseAcceptedLate] > 0 {
-		f.Advice = "Records with a late Accept need no replay, because a consumer has already processed them. The " +
-			"replay command skips them. " + f.Advice
-	}
 	if f.Causes[ledger.CauseTopicDeleted] > 0 {
 		f.Basis = Inferred
 		f.Advice = "The records that the group had not reached are gone, too. Only their producers can tell how many, and send them again."
@@ -184,12 +166,9 @@ func newLostOrRepeatedFinding(
 	}
 
 	if all.AssumedLimit > 0 {
-		f.Evidence = append(f.Evidence,
-			fmt.Sprintf("This assumes a delivery limit of %d. With a higher limit, the records that are listed as "+
-				"archived at the limit are still waiting. Check the group's share.delivery.count.limit before you "+
-				"replay those. To tell ackproxy the "+
-				"limit, set audit.delivery_limits in its configuration.",
-				all.AssumedLimit))
+		f.addEvidence("If the group's share.delivery.count.limit is above %d, the records at that limit are still "+
+			"waiting. Check it before you replay them, or set audit.delivery_limits in ackproxy's configuration.",
+			all.AssumedLimit)
 	}
 	return f
 }
@@ -210,20 +189,6 @@ func describeDiscardedOrReplayedLosses(v *ledger.View, t *ledger.Topic) (sentenc
 			english.GroupedCount(elsewhere, "lost record"), english.OneOrMany(elsewhere, "was", "were")))
 	}
 	return sentences
-}
-
-func replayAdvice(v *ledger.View) string {
-	const advice = "You can replay the records until the topic's retention removes them. A replay writes them to " +
-		"their topic again, so every group that reads the topic gets them. Some records may already have been " +
-		"processed, and would be processed twice."
-	const unknown = " This report cannot see whether someone has already replayed them, because "
-	switch {
-	case v.KnowsReplays():
-		return advice
-	case v.Brokers == nil:
-		return advice + unknown + "it has no access to the brokers."
-	}
-	return advice + unknown + `it could not read topic "ackproxy-redrive.history".`
 }
 
 // soleElementOrEmpty returns the one element of a set, or nothing.

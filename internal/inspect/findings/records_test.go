@@ -368,7 +368,7 @@ func TestLossAfterAResetWarnsOfTheEarlierAccept(t *testing.T) {
 		m.Deliver(100, 0, 9, 1).Ack(101, "reject")
 
 		lost := ofKind(reportOn(l.String(), ledger.Options{}, ledger.ExternalFacts{}), Lost)
-		if len(lost) != 1 || strings.Contains(lost[0].Advice, "may have been accepted earlier") != wasAccepted {
+		if len(lost) != 1 || strings.Contains(lost[0].Advice, "were accepted earlier") != wasAccepted {
 			t.Errorf("accepted before: %t; got %+v", wasAccepted, lost)
 		}
 	}

@@ -28,15 +28,17 @@ type Account struct {
 	// UnseenMayBeEmpty says that some of the unseen offsets may have no record to deliver.
 	UnseenMayBeEmpty bool
 
-	lost, Archived  ranges.Set
-	unknown         ranges.Set // delivered, and without a known end
-	Balance         Balance
-	MaybeArchived   int64 // records that wait, unless the unknown delivery limit is lower than assumed
-	Undecided       int64 // records whose last delivery may have ended unseen
-	Spooled         int64 // dead letters that are not known to have reached their topic
-	LateDeadLetters int64 // dead letters of records that a member has accepted late
-	PassedWaiting   int64 // released records that the group has passed, without a redelivery
-	DeletedWaiting  int64 // released records that the topic no longer has
+	lost, Archived    ranges.Set
+	unknown           ranges.Set // delivered, and without a known end
+	Balance           Balance
+	MaybeArchived     int64 // records that wait, unless the unknown delivery limit is lower than assumed
+	MaybeArchivedLate int64 // the records of MaybeArchived that a member has accepted late
+	LostAfterAccept   int64 // lost records that an earlier delivery had accepted, as before a reset
+	Undecided         int64 // records whose last delivery may have ended unseen
+	Spooled           int64 // dead letters that are not known to have reached their topic
+	LateDeadLetters   int64 // dead letters of records that a member has accepted late
+	PassedWaiting     int64 // released records that the group has passed, without a redelivery
+	DeletedWaiting    int64 // released records that the topic no longer has
 }
 
 // lastOffsetBeforePeriod returns the last offset below those that were delivered in the period.

@@ -15,6 +15,7 @@ import (
 type recordEnding struct {
 	discarded      bool // it was rejected or archived
 	isAlsoAccepted bool // it was discarded, and accepted at another time
+	hadAccept      bool // it was accepted, and discarded well after that
 	deadLetter     deadLetterState
 	counted        bool // its dead letter is among the new ones of the period
 	// the delivery count for which a policy wrote the dead letter without an acknowledgement; 0 if none did

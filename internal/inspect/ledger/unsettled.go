@@ -241,7 +241,7 @@ func (v *View) countUnknownFromBeforePeriod(account *Account) {
 		}
 		hasEndedInPeriod := r.Value.state.awaitsRedelivery() && r.Value.endedAt >= v.From
 		if hasEndedInPeriod && v.classifyByDeliveryLimit(account.Topic, &r.Value) == classWaitingUnlessArchived {
-			account.MaybeArchived += r.Size()
+			account.addMaybeArchived(r.First, r.Last)
 		}
 
 		undecided := v.mayBeArchivedUnseen(account.Topic, &r.Value)
