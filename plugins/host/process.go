@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"os"
 	"os/exec"
 	"runtime"
@@ -36,6 +35,7 @@ type process struct {
 	mu           sync.Mutex
 	stdin        *os.File // nil before the start, and after it was closed
 	started      bool
+	hasHandshake bool
 	killed       bool  // we killed the process
 	exitErr      error // how the process ended; never nil once done is closed
 	handshakeErr error // what is wrong with the handshake
@@ -95,9 +95,7 @@ func (p *process) Start(context.Context) error {
 	p.cmd.Stderr = stderrWriter
 
 	if err := p.cmd.Start(); err != nil {
-		if errors.Is(err, fs.ErrNotExist) { // the program itself was just read for its checksum
-			err = fmt.Errorf("%w (is the interpreter in its first line, or a C library, missing?)", err)
-		}
+		err = explainStartError(p.cmd.Path, err)
 		return errors.Join(err, stdinWriter.Close(), stdout.Close(), stderr.Close())
 	}
 
@@ -155,6 +153,9 @@ func (p *process) readHandshakeThenLogStdout(stdout io.Reader) {
 	}
 
 	if err == nil {
+		p.mu.Lock()
+		p.hasHandshake = true
+		p.mu.Unlock()
 		p.handshakeWriter.Write(line)
 	} else {
 		p.output.Write(line)
@@ -258,10 +259,14 @@ func (p *process) failureCause() error {
 		return nil
 	}
 
+	err := fmt.Errorf("the process ended (%w)", p.exitErr)
 	if last := p.output.lastLine(); last != "" {
-		return fmt.Errorf("the process ended (%w); it last printed %.200q", p.exitErr, last)
+		err = fmt.Errorf("%w; it last printed %.200q", err, last)
 	}
-	return fmt.Errorf("the process ended (%w)", p.exitErr)
+	if p.hasHandshake {
+		return err
+	}
+	return explainStartError(p.cmd.Path, err) // /usr/bin/env, for example, starts and then finds no interpreter
 }
 
 // The rest is what go-plugin wants of a runner.
