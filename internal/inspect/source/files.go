@@ -1,6 +1,7 @@
 package source
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -19,6 +20,8 @@ type fileList struct {
 	oldestFirst  bool      // the files are of one log, and are read in the order of its rotations
 	byFirstEvent bool      // see InOrderOfTime
 
+	onNoEvents func() error // see Stdin; nil after the first event
+
 	snapshot *Snapshot // nil before the first call of Next
 	unread   []*File
 
@@ -31,6 +34,12 @@ type fileList struct {
 // Files returns a Source for files, which may be compressed, and may rotate meanwhile. The name - stands for stdin.
 func Files(names []string, stdin io.Reader, warn Warn) Source {
 	return &fileList{names: names, stdin: stdin, warn: warn}
+}
+
+// Stdin returns a Source for standard input. If that ends without any event, the Source calls onNoEvents, and returns
+// its error, if it has one.
+func Stdin(stdin io.Reader, warn Warn, onNoEvents func() error) Source {
+	return &fileList{names: []string{"-"}, stdin: stdin, warn: warn, onNoEvents: onNoEvents}
 }
 
 // Next implements Source.
@@ -54,6 +63,11 @@ func (f *fileList) Next() (b Batch, err error) {
 	switch {
 	case f.lines != nil:
 		b, err = f.lines.Next()
+		if len(b.Lines) > 0 {
+			f.onNoEvents = nil
+		}
+	case len(f.unread) == 0 && f.onNoEvents != nil:
+		return b, cmp.Or(f.onNoEvents(), io.EOF)
 	case len(f.unread) == 0:
 		return b, io.EOF
 	default:

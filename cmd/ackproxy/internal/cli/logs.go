@@ -96,6 +96,10 @@ type LogInput struct {
 	Follow    bool // wait for new lines; there is at most one file then
 	FromStart bool // with Follow, begin at the start of the file
 
+	// RequiresEvents makes standard input without events an error. Otherwise it is a warning, for a command that can
+	// go on with the brokers.
+	RequiresEvents bool
+
 	Since   time.Time            // files need not be read before it
 	Running *source.RunningProxy // set by QueryProxy
 
@@ -117,7 +121,7 @@ func (in LogInput) Open(cmd *cobra.Command) (source.Source, error) {
 	case in.Running != nil:
 		return in.Running.Open(in.Since, warn), nil
 	case in.UsesStdin(cmd):
-		return source.Files([]string{"-"}, stdinWithWaitNotice(cmd), warn), nil
+		return in.openStdin(cmd), nil
 	case len(in.Files) > 0 && in.Follow && in.FromStart:
 		src, err := source.FollowWholeFile(ContextOf(cmd), in.Files[0], warn)
 		return src, ReadFailed(err)
@@ -138,6 +142,21 @@ func (in LogInput) Open(cmd *cobra.Command) (source.Source, error) {
 		return src, nil
 	}
 	return source.Backlog(src), nil
+}
+
+// openStdin says if the input has no event. Under ssh, cron or CI it is an empty pipe that the user has not thought of.
+// But a pipe can also be empty because its writer has failed, so no other log may take its place.
+func (in LogInput) openStdin(cmd *cobra.Command) source.Source {
+	onNoEvents := func() error {
+		text := "standard input had no audit event (to ask a running proxy instead, add --admin " +
+			cmp.Or(in.configuredAdmin, localAdminAddress(os.Getenv("ACKPROXY_ADMIN_LISTEN"))) + ")"
+		if in.RequiresEvents {
+			return errors.New(text)
+		}
+		Warn(cmd)(text)
+		return nil
+	}
+	return source.Stdin(stdinWithWaitNotice(cmd), Warn(cmd), onNoEvents)
 }
 
 // ReadFailed ends a command with the error of a log, which may repeat text from anywhere. It returns nil for nil.

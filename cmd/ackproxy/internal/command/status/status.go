@@ -66,7 +66,7 @@ Exit codes:
 			return liveness.run(cmd, args, admin, format)
 		}
 
-		in := cli.LogInput{Files: args, Admin: admin}
+		in := cli.LogInput{Files: args, Admin: admin, RequiresEvents: true}
 		inTopic, err := from.Given(cmd, in)
 		if err != nil {
 			return err

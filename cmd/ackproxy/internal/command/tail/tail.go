@@ -166,6 +166,7 @@ func (t *tail) followLog(cmd *cobra.Command, in cli.LogInput) (err error) {
 	defer cancel()
 
 	cmd.SetContext(ctx)
+	in.RequiresEvents = true
 	t.source, err = in.Open(cmd)
 	if err != nil {
 		return err
