@@ -32,6 +32,7 @@ func (l *loader) checkAllSettings() {
 			"write one name, such as sub or preferred_username")
 	}
 
+	l.refuseShellSyntax("state.dir", l.config.State.Dir)
 	l.checkAddresses()
 	l.checkGateway()
 	l.checkTLS()
@@ -135,6 +136,10 @@ func (l *loader) checkSinks() {
 	for _, err := range SplitConfigErrors(audit.CheckSinks(all)) {
 		i, _ := strconv.Atoi(strings.Trim(err.Key, "[]"))
 		l.addProblem(l.nearestOrigin(paths[i]), paths[i], err.Problem, err.Hint)
+	}
+
+	for i, s := range all {
+		l.refuseShellSyntaxInSink(paths[i], s)
 	}
 
 	l.checkAuditStorage(all, paths)

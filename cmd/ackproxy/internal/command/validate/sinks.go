@@ -8,8 +8,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
 
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/app"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
 	"github.com/ackproxy/ackproxy/internal/kafka/failover"
@@ -23,22 +23,10 @@ type sinkReport struct {
 	Notes    []string `json:"notes,omitempty"`
 }
 
-// allSinks returns the sinks of all audit logs.
-func allSinks(c config.Config) []audit.Sink {
-	sinks := slices.Clone(c.Audit.Sinks)
-	for _, p := range c.Policies {
-		if p.Implementation() == "audit" {
-			more, _ := audit.ReadConfig(p.Config) // it was checked when it was loaded
-			sinks = append(sinks, more...)
-		}
-	}
-	return sinks
-}
-
 // unwritablePathWarnings names files that cannot be written or rotated, and a state directory that cannot be used. They
 // are not errors, because the proxy may run on another machine or as another user.
 func unwritablePathWarnings(c config.Config, file string) (warnings []config.Problem) {
-	for _, s := range allSinks(c) {
+	for _, s := range c.AllSinks() {
 		if err := s.CheckFile(); err != nil {
 			warnings = append(warnings, config.Problem{
 				File:    file,
@@ -75,16 +63,12 @@ func unwritablePathWarnings(c config.Config, file string) (warnings []config.Pro
 				Problem: err.Error(),
 				Hint:    "ackproxy run would fail to start; name a directory that it may write",
 			})
-		} else if path := firstUnwritable(dir); path != "" {
-			warnings = append(warnings, config.Problem{
-				File:    file,
-				Key:     "state.dir",
-				Problem: path + " cannot be written by this user",
-				Hint:    "ackproxy run then stops, or has no spool or journal; give all of state.dir to its user, as with chown -R",
-			})
 		}
 	}
 
+	if warning, found := app.UnwritableFileWarning(c, file); found {
+		warnings = append(warnings, warning)
+	}
 	return warnings
 }
 
@@ -125,24 +109,6 @@ func isWritable(path string) bool {
 	return (audit.Sink{Type: audit.File, Path: path}).CheckFile() == nil
 }
 
-// firstUnwritable returns a file or directory of ackproxy in the state directory that this process may not write, or
-// "". A single run as root leaves such files.
-func firstUnwritable(stateDir string) (found string) {
-	for _, pattern := range []string{"nodes.json", "audit", "dlq-*"} {
-		names, _ := fs.Glob(os.DirFS(stateDir), pattern) // it fails only for a malformed pattern
-		for _, name := range names {
-			_ = filepath.WalkDir(filepath.Join(stateDir, name), func(path string, _ fs.DirEntry, _ error) error {
-				if found == "" && !isWritable(path) {
-					found = path
-				}
-				return nil
-			})
-		}
-	}
-
-	return found
-}
-
 // unusableAuditPathReason says why a path cannot be an audit file, whoever opens it, or returns "".
 func unusableAuditPathReason(path string) string {
 	if info, err := os.Stat(path); err == nil && info.IsDir() {
@@ -165,7 +131,7 @@ func unusableAuditPathReason(path string) string {
 
 // checkKafkaSinks checks the Kafka sinks of all audit logs.
 func checkKafkaSinks(ctx context.Context, c config.Config) (all []sinkReport) {
-	for _, s := range allSinks(c) {
+	for _, s := range c.AllSinks() {
 		if s.Type == audit.Kafka {
 			limited, cancel := failover.WithTimeout(ctx, policyTimeout)
 			problems, notes := s.Resolve(c.Upstream.Client()).CheckOnline(limited)

@@ -49,7 +49,7 @@ func clustersOfProxy(c config.Config) (all []namedCluster) {
 		}
 	}
 
-	for _, s := range allSinks(c) {
+	for _, s := range c.AllSinks() {
 		if s.Type == audit.Kafka {
 			all = append(all, namedCluster{name: "audit sink " + s.String(), cluster: *s.Resolve(upstream).Cluster})
 		}
