@@ -29,6 +29,18 @@ type Protect struct {
 	Principals []pattern.Pattern `yaml:"principals" single:"ok" help:"principals that no rule may affect, as in User:payments"`
 }
 
+const protectionHint = pattern.RegexpHint + "; for a name that has such a character, write ? in its place"
+
+// refuseRegexps finds the protections that would protect nothing.
+func (p *Protect) refuseRegexps(errs *settings.Mistakes) {
+	found := settings.Mistakes{Places: errs.Places}
+	pattern.WarnOfRegexps(&found, "protect",
+		map[string][]pattern.Pattern{"groups": p.Groups, "topics": p.Topics, "principals": p.Principals})
+	for _, m := range found.Warnings {
+		errs.Add(m.Key, m.Problem+", so it would protect nothing", protectionHint)
+	}
+}
+
 // Traffic describes the records that a consumer gets in "ackproxy chaos test".
 type Traffic struct {
 	Topic      string        `yaml:"topic" default:"orders" help:"topic that chaos test creates and fills"`
@@ -71,13 +83,24 @@ func Parse(in []byte) (*Scenario, *settings.Mistakes) {
 		names[name] = i
 	}
 
+	s.Protect.refuseRegexps(errs)
+
 	return s, errs
 }
 
-// Warnings returns a text for each rule that forces an error that brokers do not send.
+// Warnings returns a text for each rule that forces an error that brokers do not send, and for each regular expression.
 func (s *Scenario) Warnings() (all []string) {
 	for i := range s.Rules {
 		r := &s.Rules[i]
+		var regexps settings.Mistakes
+		pattern.WarnOfRegexps(&regexps, "match", map[string][]pattern.Pattern{
+			"group": r.Match.Group, "topic": r.Match.Topic, "client_id": r.Match.ClientID,
+			"member": r.Match.Member, "principal": r.Match.Principal,
+		})
+		for _, m := range regexps.Warnings {
+			all = append(all, fmt.Sprintf("the rule %s: %v", r.Name, &m.ConfigError))
+		}
+
 		for _, api := range r.Match.apisOrDefault() {
 			e := cmp.Or(r.Do.Error, r.Do.TopLevelError)
 			problem, _ := explainUnrealisticError(e, api, r.Phase, r.Do.Error.name == "")

@@ -229,7 +229,7 @@ func toPatterns(texts []string) (all []pattern.Pattern) {
 }
 
 // ParseProtect reads what to protect. Each item is group:NAME, topic:NAME or principal:NAME. NAME may contain
-// wildcards.
+// wildcards. A regular expression is an error.
 func ParseProtect(all []string) (p Protect, err error) {
 	lists := map[string]*[]pattern.Pattern{"group": &p.Groups, "topic": &p.Topics, "principal": &p.Principals}
 	for _, one := range all {
@@ -237,6 +237,9 @@ func ParseProtect(all []string) (p Protect, err error) {
 		list := lists[kind]
 		if list == nil || name == "" {
 			return p, fmt.Errorf("%q: write group:NAME, topic:NAME or principal:NAME, as in group:payments-*", one)
+		}
+		if problem := pattern.DescribeRegexp(kind, pattern.Pattern(strings.TrimSpace(name))); problem != "" {
+			return p, fmt.Errorf("%s, so it would protect nothing (%s)", problem, protectionHint)
 		}
 
 		*list = append(*list, pattern.Pattern(name))

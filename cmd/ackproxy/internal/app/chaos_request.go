@@ -129,7 +129,7 @@ func (r *ArmRequest) UseError() (warnings []string, err error) {
 			r.Scenario = text
 			r.Error = ""
 			r.Phase = ""
-			return warnings, nil
+			return append(warnings, s.Warnings()...), nil
 		}
 	}
 

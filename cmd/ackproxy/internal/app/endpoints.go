@@ -11,6 +11,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
 	"github.com/ackproxy/ackproxy/internal/settings"
+	"github.com/ackproxy/ackproxy/internal/settings/pattern"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/endpoints"
 )
@@ -21,6 +22,10 @@ func warnEndpoints(p *config.Policy, c *config.Config) error {
 	parsed, _ := settings.ReadOptional[endpoints.Config](p.Config) // checkEndpoints has reported the errors
 	var all []error
 	for i, r := range parsed.Rules {
+		all = append(all, warnOfRegexpsInRule(i, map[string][]pattern.Pattern{
+			"principal": r.Match.Principal, "listener": r.Match.Listener, "client_id": r.Match.ClientID,
+		}))
+
 		if dependsOnListener(r.Match.Listener) {
 			all = append(all, &policy.ConfigError{
 				Key:     fmt.Sprintf("rules[%d].match.listener", i),

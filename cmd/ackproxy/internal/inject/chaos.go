@@ -4,6 +4,9 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+	"strings"
+
+	"github.com/ackproxy/ackproxy/internal/settings/pattern"
 )
 
 // chaosList returns a list of the value chaos.
@@ -51,4 +54,11 @@ func (v *valuesValidator) checkChaos() {
 	// The flag is read as CSV, and Kubernetes would replace $(NAME) with a variable that an annotation can set.
 	check("protect", regexp.MustCompile(`^(group|topic|principal):[^,"$\r\n]+$`),
 		`write group:NAME, topic:NAME or principal:NAME, with ? for a comma, " or $`)
+
+	for i, item := range v.chaosList("protect") { // the sidecar would not start
+		kind, name, _ := strings.Cut(fmt.Sprint(item), ":")
+		if problem := pattern.DescribeRegexp(kind, pattern.Pattern(strings.TrimSpace(name))); problem != "" {
+			v.addProblem(fmt.Sprintf("chaos.protect[%d]", i), problem, pattern.RegexpHint)
+		}
+	}
 }

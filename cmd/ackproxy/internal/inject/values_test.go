@@ -53,6 +53,7 @@ func TestMistakesInValues(t *testing.T) {
 		"resources: {limits: {memory: 48Mi}}":                                 "48Mi is below the request of 64Mi",
 		"defaultAnnotations: {ackproxy.io/ca: kafka-ca}":                      "write secret/NAME or configmap/NAME",
 		"chaos: {namespaces: ['*']}":                                          "chaos.namespaces[0]",
+		"chaos: {protect: ['group:payments-.*']}":                             "regular expression",
 		"chaos: {protect: [payments]}":                                        "write group:NAME",
 		"chaos: {protect: ['group:$(A)']}":                                    "chaos.protect[0]",
 		"enabled: false":                                                      "values.yaml:1:10: enabled: false switches nothing off",

@@ -47,6 +47,8 @@ func TestArmSaysWhatItHits(t *testing.T) {
 		{"--error NOT_COORDINATOR --group canary --topic orders", 2, "", "a heartbeat, which has no topic"},
 		{"rolling-upgrade --group canary --topic orders", 0, "group canary, topic orders",
 			"can inject no fault, because a heartbeat has no topic"},
+		{"--error 6 --group orders-.*", 0, "group orders-.*", "looks like a regular expression"},
+		{"lock-expiry --topic orders-.*", 0, "topic orders-.*", "looks like a regular expression"},
 		{"--error 6", 2, "", "add --group or --topic"},
 		{"--error NOT_LEADER --group canary", 2, "", `Kafka has no error "NOT_LEADER"`},
 		{"--error 0 --group canary", 2, "", "cannot fake success"},

@@ -28,3 +28,6 @@ func newGroupMatcher(patterns []string) (func(group string) bool, error) {
 		return (included == nil || slices.ContainsFunc(included, matches)) && !slices.ContainsFunc(excluded, matches)
 	}, nil
 }
+
+// isPatternSeparator reports whether a character of --group is no part of a pattern.
+func isPatternSeparator(c rune) bool { return c == ',' || c == '!' || c == ' ' }

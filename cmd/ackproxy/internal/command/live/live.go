@@ -106,6 +106,7 @@ Exit codes:
 			if err != nil {
 				return err
 			}
+			cli.WarnOfRegexps(cmd, "--group", "group", strings.FieldsFunc(patterns, isPatternSeparator)...)
 			page.SelectGroups(patterns, matches)
 		}
 
