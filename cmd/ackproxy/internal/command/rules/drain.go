@@ -128,10 +128,8 @@ func (w *rolloutWatch) awaitDrain() error {
 	holding := w.pollUntilNonePending(cmp.Or(w.timeout, drainTimeout), w.notDrainedReason, func([]string) {})
 
 	var drained, unknown, silent []string
-	hasGroup := w.force
 	for _, p := range w.latest {
 		w.addHeldRecordsToResult(&p)
-		hasGroup = hasGroup || slices.ContainsFunc(p.groups, w.change.affectsGroup)
 		switch reason := w.notDrainedReason(&p); {
 		case !w.change.affectsProxy(p.name):
 		case reason != "" && w.responded[p.id]:
@@ -168,14 +166,18 @@ func (w *rolloutWatch) awaitDrain() error {
 	case drained == nil:
 		return errors.New(but +
 			"no proxy that it selects has reported what its members hold (name them with --admin or --from)")
-	case !hasGroup:
+	case !w.hasShareGroup() && !w.force:
 		return errors.New(but + "no proxy is known to have that group (check its name, or add --force)")
 	}
 
 	w.out.Drained = new(true)
-	if w.hasLoneProxy() {
+	switch {
+	case !w.hasShareGroup():
+		w.out.printUnlessJSON("No share group of that name has a member on %s, so there was nothing to wait for.",
+			joinFirstNames(drained))
+	case w.hasLoneProxy():
 		w.out.printUnlessJSON("No member holds a record of the group on this proxy.")
-	} else {
+	default:
 		w.out.printUnlessJSON("No member holds a record of the group on %s.", joinFirstNames(drained))
 	}
 	return nil

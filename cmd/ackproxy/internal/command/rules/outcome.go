@@ -8,6 +8,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
 	"github.com/ackproxy/ackproxy/internal/auditformat/proxystatus"
+	"github.com/ackproxy/ackproxy/internal/rules"
 	"github.com/ackproxy/ackproxy/internal/util/english"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
@@ -30,6 +31,11 @@ func (w *rolloutWatch) reportOutcome(updated []string) {
 			"No proxy that is known to serve the group has responded, so %s. The change has reached %s.",
 			unknown, joinFirstNames(updated))
 		return
+	}
+
+	limitsFetches := slices.ContainsFunc(w.change.addedRules(), (*rules.Rule).LimitsFetches)
+	if limitsFetches && !w.hasShareGroup() {
+		w.out.warnOnce("no proxy is known to have such a share group. %s", onlyShareGroups)
 	}
 
 	w.out.InForce = true
@@ -74,6 +80,11 @@ func (w *rolloutWatch) unconfirmedProxies(updated []string) (names []string) {
 
 func (w *rolloutWatch) isConfirmedByAll(updated []string) bool {
 	return len(w.gaps) == 0 && w.unconfirmedProxies(updated) == nil
+}
+
+// hasShareGroup reports whether some proxy is known to serve a group of the change.
+func (w *rolloutWatch) hasShareGroup() bool {
+	return slices.ContainsFunc(w.latest, func(p proxy) bool { return slices.ContainsFunc(p.groups, w.change.affectsGroup) })
 }
 
 // isServedByAny reports whether one of some proxies is known to serve a group of the change. The proxies of other
