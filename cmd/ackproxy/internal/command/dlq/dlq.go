@@ -151,6 +151,8 @@ func (f *dlqFlags) findLocation(cmd *cobra.Command) (dlqLocation, error) {
 		}
 	}
 
+	file, _ := cmd.Flags().GetString("config")
+	cli.PrintWarnings(cmd.ErrOrStderr(), config.Report{Warnings: app.SpoolsBesideFileWarnings(c, file)})
 	if c.State.Dir != "" { // read the spool even if on_failure does not name it now: it may have named it before
 		location.spoolDir = dlq.SpoolDir(c.State.Dir, p.Name)
 	}
@@ -187,6 +189,7 @@ func suggestDLQCommand(cmd *cobra.Command, name string, args ...string) string {
 func addFilterFlag(cmd *cobra.Command, terms *[]string) {
 	cmd.Flags().StringArrayVar(terms, "filter", nil,
 		"choose dead letters by `KEY=VALUE` or KEY!=VALUE; may be repeated")
+	cmd.PreRun = func(*cobra.Command, []string) { warnOfRegexpsInFilters(cmd, *terms) }
 }
 
 // requireSingleTopic returns the value of --topic for a command that reads exactly one topic.
