@@ -92,6 +92,7 @@ func TestInjectRefused(t *testing.T) {
 	for _, test := range []struct{ arg, value, want string }{
 		{"--set", `settings.listen\.bootstrap=19092`, "listen.bootstrap"},
 		{"--set", "image.digest=abc", "digest"},
+		{"--set", "chaos.protect={group:payments-.*}", "chaos/protect"},
 		{"--set", "audit.stdout=unsent", "audit.topic is missing"},
 		{"--set", "audit.secret=s", "audit.topic is missing"},
 		{"--set", "audit.topic=a,audit.secret=s", "audit.secret is not used"},
