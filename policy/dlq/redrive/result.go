@@ -64,7 +64,7 @@ type Skipped struct {
 
 	OtherGroups int64 `json:"other_groups"` // groups in which the record has not failed would get it again
 	NoGroup     int64 `json:"no_group"`     // no group reads Options.To
-	Behind      int64 `json:"behind"`       // without the history: the dead letter follows one of these two in its partition
+	Behind      int64 `json:"behind"`       // without the history: it follows one of these in its partition
 }
 
 // Letters returns how many selected dead letters were not replayed.

@@ -16,7 +16,8 @@ import (
 	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
-// The path of a CA may have a typo, or exist only on the proxy's machine. On Linux, SSL_CERT_FILE names the system's CAs.
+// The path of a CA may have a typo, or exist only on the proxy's machine. On Linux, SSL_CERT_FILE names the
+// system's CAs.
 func TestSystemCAsNeverStandInForAnAbsentCA(t *testing.T) {
 	ca := certgen.NewCA("system")
 	server := ca.Server([]string{"127.0.0.1"})

@@ -84,7 +84,9 @@ func (w *rolloutWatch) isConfirmedByAll(updated []string) bool {
 
 // hasShareGroup reports whether some proxy is known to serve a group of the change.
 func (w *rolloutWatch) hasShareGroup() bool {
-	return slices.ContainsFunc(w.latest, func(p proxy) bool { return slices.ContainsFunc(p.groups, w.change.affectsGroup) })
+	return slices.ContainsFunc(w.latest, func(p proxy) bool {
+		return slices.ContainsFunc(p.groups, w.change.affectsGroup)
+	})
 }
 
 // isServedByAny reports whether one of some proxies is known to serve a group of the change. The proxies of other

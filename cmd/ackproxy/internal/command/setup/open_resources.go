@@ -149,8 +149,8 @@ func (o *aclOptions) explainOpenResources(cmd *cobra.Command, open []resource) {
 
 	for _, r := range open {
 		if o.isDLQOfProtectedTopic(r, open) {
-			cmd.PrintErrf("warning: a source topic has ACLs, but everyone can read and write its dead letters in the %s. "+
-				"An ACL could lock its users out (see \"Open clusters\" in docs/reference/permissions.md)\n", r)
+			cmd.PrintErrf("warning: a source topic has ACLs, but everyone can read and write its dead letters in "+
+				"the %s. An ACL could lock its users out (see \"Open clusters\" in docs/reference/permissions.md)\n", r)
 		}
 	}
 

@@ -60,7 +60,7 @@ func (s scope) grantsForRole(role string) []grant {
 		allow("Create Write Read DescribeConfigs", "topic", history, "record replays and discards")
 		allow("Read", "group", redrives, "commit the offsets of a redrive")
 		allow("Write", "transactional-id", redrives, "replay in transactions")
-		allow("Describe", "group", []string{"*"}, "name the other groups that receive a replay")
+		allow("Describe", "group", []string{"*"}, "keep a replay from repeating the work of other groups")
 	}
 
 	if role != roleProxy {
