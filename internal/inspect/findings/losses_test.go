@@ -82,7 +82,8 @@ func TestRetentionThatHasJustDeletedRecords(t *testing.T) {
 		l := thousandAccepted()
 		m := l.Member("pod-a")
 		c.then(m)
-		if row := reportOn(l.String(), ledger.Options{}, c.brokers.brokers(m)).Topics[0]; (row.Checks[Accounted] == OK) != c.isOK {
+		row := reportOn(l.String(), ledger.Options{}, c.brokers.brokers(m)).Topics[0]
+		if (row.Checks[Accounted] == OK) != c.isOK {
 			t.Errorf("%s: accounted is %s, want ok: %v. %s", name, row.Checks[Accounted], c.isOK, row.Reasons[Accounted])
 		}
 	}

@@ -14,7 +14,7 @@ import (
 // This file keeps a panic in the analysis of one group from the other groups. Most steps of a view work on all groups
 // at once, so the analysis is repeated with fewer groups until it is known which of them fail.
 
-// AllGroups stands for the group of a failure that may concern any group.
+// AllGroups stands for the group of something that may concern any group.
 const AllGroups = ""
 
 // FailedGroups has the names of the groups whose analysis has panicked. It may have AllGroups.

@@ -19,7 +19,7 @@ import (
 // A group starts each second, just after a record has arrived. All restart, and then get the records that are newer than
 // they are. Only the last group skips one of those.
 func TestEachOfManyGroupsIsCheckedAfterARestart(t *testing.T) {
-	const groups = 15
+	const groups = 30
 	cluster := testkit.Broker(t, kfake.SeedTopics(1, "orders"))
 	client, err := kgo.NewClient(kgo.SeedBrokers(cluster.ListenAddrs()...))
 	if err != nil {
@@ -39,10 +39,11 @@ func TestEachOfManyGroupsIsCheckedAfterARestart(t *testing.T) {
 	for i := range groups {
 		m := l.Member("pod-a")
 		m.Group = fmt.Sprintf("group-%02d", i)
-		settleAll := &kmsg.AlterShareGroupOffsetsRequest{GroupID: m.Group, Topics: []kmsg.AlterShareGroupOffsetsRequestTopic{{
+		settleAll := &kmsg.AlterShareGroupOffsetsRequest{GroupID: m.Group}
+		settleAll.Topics = []kmsg.AlterShareGroupOffsetsRequestTopic{{
 			Topic:      m.Topic,
 			Partitions: []kmsg.AlterShareGroupOffsetsRequestTopicPartition{{StartOffset: groups + 2}},
-		}}}
+		}}
 		if _, err := client.Request(t.Context(), settleAll); err != nil {
 			t.Fatal(err)
 		}
@@ -52,8 +53,8 @@ func TestEachOfManyGroupsIsCheckedAfterARestart(t *testing.T) {
 			first++
 		}
 		m.Requests(float64(i+1), float64(i+1), 1, logtest.EmptyFetches)
-		m.Close(20, logtest.Accepted)
-		m.Deliver(25, first, groups+1, 1).Ack(26, "accept")
+		m.Close(35, logtest.Accepted)
+		m.Deliver(40, first, groups+1, 1).Ack(41, "accept")
 	}
 
 	id := cluster.TopicInfo("orders").TopicID

@@ -30,7 +30,7 @@ const (
 // layout selects what a screen shows.
 type layout struct {
 	checks          bool
-	detailed        int  // how many of the most urgent findings have their evidence; the gaps count as one, and come last
+	detailed        int  // how many of the most urgent findings have evidence; the gaps count as the last one
 	crowded         bool // merge gaps, and leave out headings, advice that is not urgent and the differing reasons of checks
 	findings, notes int
 }

@@ -158,7 +158,9 @@ func TestMostUrgentFindingsKeepTheirEvidence(t *testing.T) {
 
 	p := &printer{width: screenColumns - 1, oneScreen: true}
 	text := p.captureOutput(func(p *printer) { p.printFittedScreen(&screen{document: &d}) })
-	for want, isShown := range map[string]bool{"Evidence 0.": true, "Evidence 1.": true, "Evidence 5.": false, "Finding 5.": true} {
+	for want, isShown := range map[string]bool{
+		"Evidence 0.": true, "Evidence 1.": true, "Evidence 5.": false, "Finding 5.": true,
+	} {
 		if strings.Contains(text, want) != isShown || p.countTerminalRows(text) > screenRows {
 			t.Errorf("want one screen that shows %q: %v, got\n%s", want, isShown, text)
 		}
