@@ -14,6 +14,12 @@ import (
 	"github.com/ackproxy/ackproxy/policy/dlq"
 )
 
+// plugin is the policy with the reports that it needs from the proxy.
+type plugin struct{ *dlq.Policy }
+
+// Interests asks for lapses, which can need dead letters, and for deliveries, which show how high a limit is.
+func (plugin) Interests() sdk.Interests { return sdk.Interests{Deliveries: true, Lapses: true} }
+
 func main() {
 	state := flag.String("state", "", "the `DIRECTORY` of the spool")
 	flag.Parse()
@@ -24,6 +30,10 @@ func main() {
 	log := zerolog.New(os.Stderr)
 
 	sdk.Serve(func(config []byte) (policy.Policy, error) {
-		return dlq.New(context.Background(), "dlq", config, dlq.Deps{StateDir: *state, Log: &log})
+		p, err := dlq.New(context.Background(), "dlq", config, dlq.Deps{StateDir: *state, Log: &log, Deliveries: true})
+		if err != nil {
+			return nil, err
+		}
+		return plugin{p}, nil
 	})
 }

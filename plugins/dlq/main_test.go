@@ -4,7 +4,6 @@ package main
 
 import (
 	"io"
-	"strings"
 	"testing"
 
 	"github.com/ackproxy/ackproxy/plugins/internal/plugintest"
@@ -26,16 +25,4 @@ func TestPolicy(t *testing.T) {
 		}
 		return p, p, err
 	})
-}
-
-// infer needs deliveries, which a plugin does not see.
-func TestInferIsRefused(t *testing.T) {
-	spec := plugintest.Build(t, "plugins/dlq")
-	_, err := plugintest.Start(t, spec,
-		`{"cluster": {"bootstrap": ["k:1"]}, "source": {"bootstrap": ["k:1"]}, "on_failure": ["withhold"], "infer": true}`)
-	if err == nil ||
-		!strings.Contains(err.Error(),
-			"infer: as a plugin, the policy does not see deliveries (remove it, or use builtin: dlq instead of the plugin)") {
-		t.Errorf("Start() = %v, want infer refused", err)
-	}
 }

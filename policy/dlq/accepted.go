@@ -214,6 +214,9 @@ func (r *recentLetters) hasAttemptInRange(partition sharePartition, first, last 
 func (p *Policy) rememberDeadLetter(partition sharePartition, it *deadLetterItem, writtenAt time.Time) {
 	if it.isDurable() {
 		p.written.setItemRange(partition, it, writtenLetter{exists: true})
+		p.candidates.remove(partition, it.offset, it.lastOffset(), func(c *candidate) bool {
+			return c.acquiredAt.Sub(it.acquiredAt) <= sameDeliverySlack // a later delivery can fail in its own way
+		})
 	}
 
 	if it.topic != "" {

@@ -256,6 +256,7 @@ func (w *writeJob) newLetter(p *policy.Partition, it *deadLetterItem) *letter.Le
 	if it.ackType == policy.Release {
 		deadLetter.Reason = letter.ReleaseAtLimit
 		deadLetter.Message = letter.MessageAtLimit
+		deadLetter.LimitUnknown = !w.group.LimitIsKnown && int(it.deliveryCount) >= w.group.Limit
 	}
 	if clientType, ok := w.clientAckType(p, it.offset); ok && clientType != it.ackType {
 		deadLetter.Reason = letter.ByPolicy

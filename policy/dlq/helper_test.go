@@ -105,6 +105,9 @@ func (r *rig) address() map[string]any { return map[string]any{"bootstrap": r.cl
 func (r *rig) start(further map[string]any) {
 	r.t.Helper()
 	maps.Copy(r.config, further)
+	if r.config["create"] == nil { // a missing topic stands for one that does not work
+		r.config["create"] = false
+	}
 	text, err := json.Marshal(r.config)
 	if err != nil {
 		r.t.Fatal(err)

@@ -69,13 +69,13 @@ func TestLapsedAtTheLimit(t *testing.T) {
 	refused.Acquired[0].Forwarded = policy.Reject // it has its dead letter, although the broker refused the Reject
 	r.policy.Lapsed(refused)
 
-	for offset, count := range []int16{1, 5, 4, 5, 6} {
-		r.policy.Lapsed(r.lapse(int64(offset), count))
-	}
-
 	run := r.lapse(6, 5)
 	run.Acquired[0].Last = 8
 	r.policy.Lapsed(run)
+
+	for offset, count := range []int16{1, 5, 4, 5, 6} {
+		r.policy.Lapsed(r.lapse(int64(offset), count))
+	}
 
 	for _, l := range r.letters("dlq.orders", 6) {
 		if header(l, "ackproxy.dlq.reason") != "lock_expired_at_limit" || header(l, "h") != "orig" ||
@@ -117,13 +117,13 @@ func TestLapsedBeforeTheNewLeaderDelivers(t *testing.T) {
 }
 
 // TestLostWithoutDeadLetter: records count as lost if there is no dead letter, whether none is configured or none could
-// be written.
+// be written under forward.
 func TestLostWithoutDeadLetter(t *testing.T) {
 	t.Parallel()
 	for _, infer := range []bool{false, true} {
 		r := newRig(t)
 		r.down(kerr.TopicAuthorizationFailed)
-		r.start(map[string]any{"infer": infer, "on_failure": []string{"withhold"}, "source": r.address()})
+		r.start(map[string]any{"infer": infer, "on_failure": []string{"forward"}, "source": r.address()})
 
 		if !infer {
 			restarted := r.lapse(3, 5) // nobody knows whether it is lost

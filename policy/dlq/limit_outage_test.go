@@ -46,7 +46,7 @@ func TestOnlyARefusalIsBlamedOnAnACL(t *testing.T) {
 		r.start(map[string]any{"source": r.address()})
 
 		<-r.policy.groups.Refresh("g1")
-		testkit.Eventually(t, "the warning", func() bool { return r.notices.has("the delivery limit is assumed") })
+		testkit.Eventually(t, "the warning", func() bool { return r.notices.has("the delivery limit is not known") })
 		blamesACL, outage := r.notices.has("needs DescribeConfigs"), r.policy.limitOutage("g1")
 		if blamesACL != wantACL || (outage == "") != wantACL {
 			t.Errorf("%s: got the outage %q and a hint at the ACL: %v, want the hint: %v",

@@ -19,20 +19,25 @@ type lostRange struct {
 // countLossNowOrLater counts some offsets of a range as lost. A counter cannot go down, and this one pages somebody. So
 // if a late acknowledgement, or a slow write to the spool, can still bring the dead letters, the count waits for that.
 func (p *Policy) countLossNowOrLater(archived *archivedRange, first, last int64) {
-	if first > last || archived.withheld { // withheld records are counted when their lease lapses
+	// withheld records are counted when their lease lapses
+	if first > last || archived.withheld || archived.mayBeRedelivered {
 		return
 	}
 	partition := archived.sharePartition()
-	l := lostRange{
-		sharePartition: partition,
-		topicName:      archived.firstLetter.Topic,
-		first:          first,
-		last:           last,
-		dueAt:          time.Now().Add(p.lateAckWindow),
-	}
+	l := archived.lostRange(first, last)
+	l.dueAt = time.Now().Add(p.lateAckWindow)
 	mayCome := archived.mayAckLate || (p.outbox.Spool() != nil && p.recent.hasAttemptInRange(partition, first, last))
 	if !mayCome || !p.losses.tryAdd(l) {
 		p.countLostRecords(l)
+	}
+}
+
+func (archived *archivedRange) lostRange(first, last int64) lostRange {
+	return lostRange{
+		sharePartition: archived.sharePartition(),
+		topicName:      archived.firstLetter.Topic,
+		first:          first,
+		last:           last,
 	}
 }
 

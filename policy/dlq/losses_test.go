@@ -15,7 +15,7 @@ import (
 func TestLateAcknowledgementIsNoLoss(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	r.start(nil)
+	r.start(map[string]any{"infer": false})
 	r.keep(4)
 	expired := r.lapse(0, 5)
 	expired.Acquired[0].Last = 3
@@ -40,7 +40,7 @@ func TestLateAcknowledgementIsNoLoss(t *testing.T) {
 func TestLossIsCountedWhenItIsDue(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	r.start(nil)
+	r.start(map[string]any{"infer": false})
 	r.keep(1)
 	expired := r.lapse(0, 5)
 	expired.Client = &policy.Client{}
@@ -55,6 +55,7 @@ func TestLateLetterIsNoLoss(t *testing.T) {
 	r := newRig(t)
 	r.down(kerr.NotEnoughReplicas)
 	r.start(map[string]any{"budget": "500ms", "spool": map[string]any{"max_bytes": "1MiB"}})
+	r.policy.deps.Ephemeral = true // so no later process takes the dead letters over
 
 	for offset := range int64(2) {
 		// so the request takes both for failed
@@ -70,8 +71,7 @@ func TestLateLetterIsNoLoss(t *testing.T) {
 	testkit.Eventually(t, "the lapse is handled", func() bool { return !r.policy.archived.isBusy() })
 	late := letter.Letter{Group: "g1", Topic: "orders", TopicID: r.topic, Partition: 1, Offset: 1, Payload: letter.Full}
 	r.policy.onDeliveredFromSpool(&letter.Record{Topic: "dlq.orders", Headers: late.Headers(letter.KIP1191)}, false)
-	r.policy.tasks.End() // ends the wait
-	testkit.Eventually(t, "the loss is counted", func() bool { return !r.policy.losses.isBusy() })
+	r.policy.Close()
 
 	if n := value(r.policy.metrics.lostWithoutDLQ); n != 1 {
 		t.Errorf("%v records count as lost without a letter, want only the 1 whose letter has not arrived late", n)

@@ -115,6 +115,8 @@ func newMetrics(p *Policy) *metrics {
 	gauge("memory_bytes", "Memory of dead letters that are being written to a topic or to the spool.", func() float64 {
 		return float64(p.memory.Used())
 	})
+	gauge("unplaced", "Dead letters that wait in memory, because neither their topic nor the spool takes them.",
+		func() float64 { return float64(p.candidates.unplacedCount.Load()) })
 	gauge("breakers_open", "Groups with an open breaker.", func() float64 {
 		return float64(p.breakers.countOpen(p.deps.Now()))
 	})

@@ -22,6 +22,8 @@ func (p *Policy) Observe(o *policy.Outcome) {
 		return
 	}
 
+	p.trackAcknowledgements(o) // a plugin gets no intents
+
 	rejected := 0.0
 	for i := range o.Decision.Partitions {
 		decided := &o.Decision.Partitions[i]

@@ -7,22 +7,17 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/ackproxy/ackproxy/internal/kafka/failover"
 	"github.com/ackproxy/ackproxy/internal/kafka/kafkaclient"
 	"github.com/ackproxy/ackproxy/internal/settings"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/dlq/internal/groups"
 	"github.com/ackproxy/ackproxy/policy/dlq/internal/notices"
 )
-
-// controllerTimeout leaves time for the other checks. Brokers wait 30 s for a controller that has died silently.
-const controllerTimeout = 10 * time.Second
 
 // Check checks a configuration against the real clusters. It checks that the clusters can be reached, that the
 // dead-letter topics exist and can be written to, and that the source allows everything that the policy reads. For
@@ -128,9 +123,13 @@ func (o *onlineChecker) checkTopicWritable(ctx context.Context, configKey, topic
 	switch {
 	case errors.Is(err, kerr.UnknownTopicOrPartition) && o.config.Create != nil:
 		o.addNote(configKey, topic+": write permission not checked, because the topic does not exist yet")
+		earlierErrs := len(o.errs)
 		o.checkTopicCreatable(ctx, configKey, topic, topic)
+		if len(o.errs) == earlierErrs {
+			o.addNote(configKey, topic+" will be created with its first dead letter"+creationHint)
+		}
 	case errors.Is(err, kerr.UnknownTopicOrPartition):
-		o.addError(configKey, topic+": "+notices.Cause(err), "create the topic, or add the setting create")
+		o.addError(configKey, topic+": "+notices.Cause(err), "create the topic, or remove the setting create")
 	case err != nil:
 		o.addError(configKey, topic+": "+notices.Cause(err), "")
 	case !kafkaclient.Permits(got, kmsg.ACLOperationWrite):
@@ -158,14 +157,8 @@ func (o *onlineChecker) checkTemplateTopics(ctx context.Context, configKey, temp
 		}
 	}
 
-	if o.config.Create != nil {
-		example := strings.NewReplacer(topicPlaceholder, "ackproxy-validate", groupPlaceholder, "ackproxy-validate").
-			Replace(template)
-		if !o.probeAnyTemplateTopicCreatable(ctx, configKey, template, example) && len(found) == 0 {
-			o.addError(configKey, template+": the user sees no such topic, and may not create one for any source topic",
-				"allow Write and Create on these topics")
-			return
-		}
+	if o.config.Create != nil && !o.checkTemplateCreatable(ctx, configKey, template, found) {
+		return
 	}
 
 	o.checkTopicsForLossRisks(ctx, configKey, template, found...)
@@ -173,100 +166,12 @@ func (o *onlineChecker) checkTemplateTopics(ctx context.Context, configKey, temp
 	case len(found) == 0:
 		text := template + ": write permission not checked, because no such topic exists yet, or the user cannot see it"
 		if o.config.Create == nil {
-			text += ", and ackproxy does not create it without the setting create"
+			text += ", and ackproxy does not create it, because create is off"
 		}
 		o.addNote(configKey, text)
 	case len(refused) > 0:
 		o.addError(configKey, abbreviateNames(refused)+": there is no permission to write", "")
 	}
-}
-
-// probeAnyTemplateTopicCreatable returns false if the user may create neither the example nor a topic for any source.
-func (o *onlineChecker) probeAnyTemplateTopicCreatable(
-	ctx context.Context,
-	configKey, template, exampleTopic string,
-) bool {
-	earlierNotes := len(o.notes)
-	if denied := o.checkTopicCreatable(ctx, configKey, template, exampleTopic); !denied {
-		return true
-	}
-
-	permitted, deniesAll := o.findCreatableTopic(ctx, template)
-	if permitted != "" { // least privilege: the refusal of a made-up name says nothing
-		o.notes = o.notes[:earlierNotes]
-		o.checkTopicCreatable(ctx, configKey, template, permitted)
-	}
-	return !deniesAll
-}
-
-// findCreatableTopic tries the real names of a template, because each topic may have its own ACL. It returns a name
-// that the user may create. deniesAll is false if the names are unknown.
-func (o *onlineChecker) findCreatableTopic(ctx context.Context, template string) (name string, deniesAll bool) {
-	if len(o.sourceTopics) == 0 || strings.Contains(template, groupPlaceholder) {
-		return "", false
-	}
-
-	ctx, cancel := failover.WithTimeout(ctx, controllerTimeout)
-	defer cancel()
-
-	request := kmsg.NewPtrCreateTopicsRequest()
-	request.ValidateOnly = true
-	for _, source := range o.sourceTopics {
-		topic := strings.ReplaceAll(template, topicPlaceholder, source)
-		request.Topics = append(request.Topics, kmsg.CreateTopicsRequestTopic{
-			Topic:             topic,
-			NumPartitions:     1,
-			ReplicationFactor: -1,
-		})
-	}
-
-	response, err := request.RequestWith(ctx, o.client)
-	if err != nil || len(response.Topics) == 0 {
-		return "", false
-	}
-
-	deniesAll = true
-	for _, topic := range response.Topics {
-		if topic.ErrorCode == 0 {
-			return topic.Topic, false
-		}
-		if topic.ErrorCode == kerr.TopicAlreadyExists.Code {
-			name = topic.Topic
-		}
-		deniesAll = deniesAll && topic.ErrorCode == kerr.TopicAuthorizationFailed.Code
-	}
-
-	return name, deniesAll
-}
-
-// checkTopicCreatable asks the broker whether a topic could be created. For a template, topic is an example. The broker
-// reports missing permissions and unsuitable settings. Nothing is created.
-func (o *onlineChecker) checkTopicCreatable(ctx context.Context, configKey, name, topic string) (denied bool) {
-	ctx, cancel := failover.WithTimeout(ctx, controllerTimeout)
-	defer cancel()
-
-	made, err := o.config.newTopicSpec(topic).Create(ctx, o.client, true)
-	if made.Fallback != "" {
-		o.addNote(configKey, strings.Replace(made.Fallback, topic, name, 1))
-	}
-	if err == nil || errors.Is(err, kerr.TopicAlreadyExists) {
-		return false
-	}
-
-	text := name + ": it could not be created: " + notices.Cause(err)
-	switch {
-	case ctx.Err() != nil:
-		o.addError(configKey, name+": the controller has not confirmed whether it could be created",
-			"if a broker has just failed, try again in a minute")
-	case !errors.Is(err, kerr.TopicAuthorizationFailed):
-		o.addError(configKey, text, "")
-	case name == topic:
-		o.addError(configKey, text, "allow CREATE on it")
-	default: // each topic may have its own permissions
-		o.addNote(configKey, text+", tested with the topic "+topic)
-	}
-
-	return errors.Is(err, kerr.TopicAuthorizationFailed)
 }
 
 // checkSourceReadable finds out whether settings and records can be read.
@@ -308,7 +213,7 @@ func (o *onlineChecker) checkSourceReadable(ctx context.Context) {
 	}
 }
 
-const assumedLimitWarning = "; the delivery limit is then assumed, and with a lower one, released records get no dead letter"
+const assumedLimitWarning = "; the delivery limit is then unknown, and last delivery attempts get uncertain dead letters"
 
 // checkGroupConfigAccess tries a made-up group, because only clients know the real names. Those may have ACLs of their
 // own, so a refusal is a note.

@@ -51,8 +51,8 @@ func TestCheck(t *testing.T) {
 		"a template":      {map[string]any{"topic": "dlq.{topic}"}, "", ""},
 		"not there yet":   {map[string]any{"topic": "dlq.{topic}.{group}"}, "", "topic"},
 		"no topic":        {map[string]any{"topic": "dlq.missing"}, "topic", ""},
-		"made if needed":  {map[string]any{"topic": "dlq.missing", "create": map[string]any{}}, "", "topic"},
-		"nor a name":      {map[string]any{"topic": "dlq.{topic}.{group}", "create": map[string]any{}}, "", "topic"},
+		"made if needed":  {map[string]any{"topic": "dlq.missing", "create": map[string]any{}}, "", "topic topic"},
+		"nor a name":      {map[string]any{"topic": "dlq.{topic}.{group}", "create": map[string]any{}}, "", "topic topic"},
 		"too few": {
 			map[string]any{"topic": "dlq.missing", "create": map[string]any{"replication": 99}},
 			"topic",
@@ -79,7 +79,7 @@ func TestCheck(t *testing.T) {
 			"rules[2].topic",
 		},
 	} {
-		config := map[string]any{"cluster": r.address()}
+		config := map[string]any{"cluster": r.address(), "create": false}
 		maps.Copy(config, c.further)
 		if wrong, notes := checked(t, config); keysOf(wrong) != c.keys || keysOf(notes) != c.notes {
 			t.Errorf("%s: got errors %v and notes %v, want them for keys %q and %q",
@@ -138,27 +138,30 @@ func TestCheckPermissions(t *testing.T) {
 		{"blind", "blind", "cluster: " + kafkaclient.ExplainProduce(kerr.ClusterAuthorizationFailed).Error(),
 			"source: read permission not checked, because there is no topic yet, or the user cannot see any; " +
 				"topic: dlq.{topic}: write permission not checked, because no such topic exists yet, or the user cannot see it, " +
-				"and ackproxy does not create it without the setting create" + noHistory},
+				"and ackproxy does not create it, because create is off" + noHistory},
 		{"writer", "looker", "source: the brokers' settings cannot be read: CLUSTER_AUTHORIZATION_FAILED; " +
-			"the delivery limit is then assumed, and with a lower one, released records get no dead letter (allow DescribeConfigs on the cluster); " +
+			"the delivery limit is then unknown, and last delivery attempts get uncertain dead letters (allow DescribeConfigs on the cluster); " +
 			"source: there is no permission to read any topic (allow READ on the topics of the share groups)",
 			noConfigs + noHistory},
 	} {
-		wrong, notes := checked(t, map[string]any{"cluster": as(c.writer), "source": as(c.source)})
+		wrong, notes := checked(t, map[string]any{"cluster": as(c.writer), "source": as(c.source), "create": false})
 		if text(wrong) != c.wrong || text(notes) != c.notes {
 			t.Errorf("%s, %s: got errors %q and notes %q, want %q and %q",
 				c.writer, c.source, text(wrong), text(notes), c.wrong, c.notes)
 		}
 	}
 
+	const willBeCreated = " will be created with its first dead letter" + creationHint
 	const unseen = ": write permission not checked, because "
 	for _, c := range []struct{ writer, topic, wrong, notes string }{
-		{"maker", "dlq.missing", "", "topic: dlq.missing" + unseen + "the topic does not exist yet"},
+		{"maker", "dlq.missing", "", "topic: dlq.missing" + unseen + "the topic does not exist yet; " +
+			"topic: dlq.missing" + willBeCreated},
 		{"writer", "dlq.missing",
 			"topic: dlq.missing: it could not be created: TOPIC_AUTHORIZATION_FAILED (allow CREATE on it)",
 			"topic: dlq.missing" + unseen + "the topic does not exist yet"},
 		{"maker", "dlq.x.{topic}", "",
-			"topic: dlq.x.{topic}" + unseen + "no such topic exists yet, or the user cannot see it"},
+			"topic: dlq.x.{topic}: each such topic" + willBeCreated + "; " +
+				"topic: dlq.x.{topic}" + unseen + "no such topic exists yet, or the user cannot see it"},
 		{"writer", "dlq.{topic}", "",
 			"topic: dlq.{topic}: it could not be created: TOPIC_AUTHORIZATION_FAILED, tested with the topic dlq.ackproxy-validate; " +
 				noConfigs},
@@ -186,6 +189,19 @@ func TestCheckPermissions(t *testing.T) {
 		})
 		if text(wrong) != want {
 			t.Errorf("%s, before the first DLQ topic exists: got the problems %q, want %q", writer, text(wrong), want)
+		}
+	}
+
+	// By default, a user without Create has no problem, because somebody else may create the topics.
+	for writer, want := range map[string]string{
+		"maker":  creationHint + ": dlq.x.orders, dlq.x.x.a",
+		"narrow": creationHint + ": dlq.x.orders;",
+		"writer": "it could not be created: TOPIC_AUTHORIZATION_FAILED",
+	} {
+		wrong, notes := checked(t, map[string]any{"cluster": as(writer), "source": as("root"), "topic": "dlq.x.{topic}"})
+		if len(wrong) > 0 || !strings.Contains(text(notes), want) {
+			t.Errorf("%s, by default: got the problems %q and the notes %q, want only a note with %q",
+				writer, text(wrong), text(notes), want)
 		}
 	}
 }

@@ -6,25 +6,50 @@ import (
 
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/dlq/internal/groups"
+	"github.com/ackproxy/ackproxy/policy/dlq/letter"
 )
 
-// A delivery limit can be lowered at any time, and the broker applies it at once. Reading it before each Release would
-// slow all retries. So the policy reads it afterwards, and writes the dead letters that turn out to be missing.
+// A delivery that fails below the group's limit may still have been the last: the limit may just have been lowered, or
+// may not be known. So it becomes a candidate, and a review writes the dead letters that turn out to be missing.
 
-// minRecheckInterval is the shortest time between two such reads of a group's settings.
-const minRecheckInterval = 500 * time.Millisecond
+// warnInterval is for warnings about a lasting state.
+const warnInterval = time.Hour
 
-// queueLimitRecheck queues deliveries that ended below the known limit. No broker has a limit below 2.
-func (p *Policy) queueLimitRecheck(group *groups.Settings, archived archivedRange) {
-	if group.Readable && archived.firstLetter.DeliveryCount >= 2 && !p.rechecks.tryAdd(archived) {
-		p.notices.Send(p.log.Warn().Str("group", group.Name), time.Hour,
+// addFailedDelivery makes a failed delivery a candidate, unless it is certain that the records come again.
+func (p *Policy) addFailedDelivery(group *groups.Settings, failed archivedRange) {
+	deliveryCount := failed.firstLetter.DeliveryCount
+	mayBeLast := group.MayBeLast(deliveryCount)
+	if deliveryCount < policy.MinDeliveryLimit || (!group.Readable && !mayBeLast) {
+		return
+	}
+
+	dueAt := failed.firstLetter.Time.Add(higherCountWait)
+	switch {
+	case p.addCandidate(&candidate{archivedRange: failed, state: candidateFailed, dueAt: dueAt}):
+	case mayBeLast:
+		failed.markIfLimitUnknown(group)
+		p.queueArchivedRange(failed)
+	default:
+		p.notices.Send(p.log.Warn().Str("group", group.Name), warnInterval,
 			"too many records are released to check them all: if a delivery limit is lowered now, some get no dead letter")
+	}
+}
+
+// markIfLimitUnknown marks a range that is only presumed to be archived. A Reject asks for its dead letter anyway.
+func (archived *archivedRange) markIfLimitUnknown(group *groups.Settings) {
+	if group.LimitIsKnown || archived.firstLetter.Reason == letter.ClientReject {
+		return
+	}
+	archived.firstLetter.LimitUnknown = true
+	if int(archived.firstLetter.DeliveryCount) < group.Limit { // most of these come again, and so are no loss
+		archived.mayBeRedelivered = true
+		archived.mayBeWritten = true
 	}
 }
 
 // queueReleasesForLimitRecheck queues the Releases of the request that get no dead letter.
 func (w *writeJob) queueReleasesForLimitRecheck() {
-	if !w.group.Readable {
+	if !w.group.Readable && w.group.LimitIsKnown {
 		return
 	}
 
@@ -46,7 +71,7 @@ func (w *writeJob) queueReleasesForLimitRecheck() {
 }
 
 // queueDelayedReleaseRecheck queues a Release again once the broker has it, because the limit may have been lowered
-// during its delay.
+// during its delay, and no higher delivery count could follow before.
 func (p *Policy) queueDelayedReleaseRecheck(req *policy.Request, decided *policy.Decided, piece *policy.Piece) {
 	i := slices.IndexFunc(req.Held, func(h policy.Held) bool {
 		return h.TopicID == decided.TopicID && h.Partition == decided.Index
@@ -75,7 +100,7 @@ func (p *Policy) queueDelayedReleaseRecheck(req *policy.Request, decided *policy
 			deliveryCount: run.DeliveryCount,
 		})
 
-		p.queueLimitRecheck(&w.group, archivedRange{
+		p.addFailedDelivery(&w.group, archivedRange{
 			firstLetter:    *deadLetter,
 			lastOffset:     run.Last,
 			acquiredAt:     run.Acquired,
@@ -85,30 +110,23 @@ func (p *Policy) queueDelayedReleaseRecheck(req *policy.Request, decided *policy
 	}
 }
 
-// queueLimitRecheck queues the offsets from it.offset to last. Their records are fetched again if they are needed.
+// queueLimitRecheck queues the offsets from it.offset to last. Under a known limit, they hardly ever need a dead letter,
+// and their records are then fetched again.
 func (w *writeJob) queueLimitRecheck(p *policy.Partition, it *deadLetterItem, last int64) {
-	w.policy.queueLimitRecheck(&w.group, archivedRange{
+	failed := archivedRange{
 		firstLetter:    *w.newLetter(p, it),
 		lastOffset:     last,
 		acquiredAt:     it.acquiredAt,
 		recordsExisted: true,
-	})
-}
-
-// recheckDeliveryLimits reads the limits again, and queues the records that have reached their limit as archived.
-func (p *Policy) recheckDeliveryLimits(ranges []archivedRange) {
-	reads := map[string]<-chan struct{}{}
-	for i := range ranges {
-		if name := ranges[i].firstLetter.Group; reads[name] == nil {
-			reads[name] = p.groups.Refresh(name)
-		}
+		mayBeWritten:   !w.group.LimitIsKnown,
 	}
 
-	for _, archived := range ranges {
-		<-reads[archived.firstLetter.Group]
-		if int(archived.firstLetter.DeliveryCount) >= p.groups.Peek(archived.firstLetter.Group).Limit {
-			p.queueArchivedRange(archived)
+	if w.group.AwaitsHigherCount(it.deliveryCount) {
+		failed.records = w.request.Records
+		if fitted := w.policy.copyRecords(&failed); !fitted && w.policy.source == nil {
+			// Nothing could bring the payloads back, so this request writes the dead letters.
+			w.group.Limit = int(it.deliveryCount)
 		}
 	}
-	p.tasks.Sleep(minRecheckInterval)
+	w.policy.addFailedDelivery(&w.group, failed)
 }

@@ -86,7 +86,8 @@ const flushPollInterval = 10 * time.Millisecond
 func (p *Policy) Flush(ctx context.Context) {
 	p.disableBackoff()
 	p.outbox.BeginFlush()
-	for ctx.Err() == nil && (p.isWritingInBackground() || p.outbox.HasDeliverable()) {
+	for ctx.Err() == nil && (p.isWritingInBackground() || p.candidates.hasAny(candidateUnplaced) ||
+		p.outbox.HasDeliverable()) {
 		time.Sleep(flushPollInterval)
 	}
 }
@@ -102,13 +103,15 @@ const finishTimeout = 30 * time.Second
 // progress. Close gives them only a few seconds.
 func (p *Policy) Finish() {
 	p.disableBackoff()
-	for began := time.Now(); p.archived.isBusy() && !p.archivedWritesFail.Load() && time.Since(began) < finishTimeout; {
+	isBusy := func() bool { return p.archived.isBusy() || p.candidates.hasAny(candidateWriting) }
+	for began := time.Now(); isBusy() && !p.archivedWritesFail.Load() && time.Since(began) < finishTimeout; {
 		time.Sleep(flushPollInterval)
 	}
 }
 
 func (p *Policy) isWritingInBackground() bool {
-	return p.rechecks.isBusy() || p.archived.isBusy() || p.cancellations.isBusy()
+	return p.candidates.hasAny(candidateFailed) || p.candidates.hasAny(candidateWriting) || p.archived.isBusy() ||
+		p.retries.isBusy() || p.cancellations.isBusy()
 }
 
 func (p *Policy) awaitBackgroundWrites(until time.Time) {

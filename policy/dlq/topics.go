@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -25,6 +26,9 @@ const (
 	typicalHeadersBytes = 4 << 10  // bytes for the headers with ordinary names
 	// brokers take no more by default (socket.request.max.bytes), so no source has a larger batch
 	defaultMaxRequestBytes = 100 << 20
+
+	unlimitedRetention = -1
+	fallbackRetention  = 14 * 24 * time.Hour // for a cluster that refuses unlimitedRetention
 )
 
 // topicConfigCandidates returns the settings for a new topic, the best first. They leave nothing that can lose a dead
@@ -33,9 +37,15 @@ const (
 // The size does not follow the limit of the source topic, which limits compressed batches, can be raised at any time,
 // and is not the only source of a shared dead-letter topic.
 func (c *Config) topicConfigCandidates() []map[string]*string {
-	candidates := []map[string]*string{
-		{"retention.ms": new(fmt.Sprint(c.Create.Retention.Milliseconds())), "cleanup.policy": new("delete")},
+	if c.Create.Retention != 0 {
+		return c.topicConfigsWithRetention(c.Create.Retention.Milliseconds())
 	}
+	return slices.Concat(c.topicConfigsWithRetention(unlimitedRetention),
+		c.topicConfigsWithRetention(fallbackRetention.Milliseconds()))
+}
+
+func (c *Config) topicConfigsWithRetention(retentionMs int64) []map[string]*string {
+	candidates := []map[string]*string{{"retention.ms": new(fmt.Sprint(retentionMs)), "cleanup.policy": new("delete")}}
 	prefer := func(key string, value any) {
 		next := maps.Clone(candidates[0])
 		next[key] = new(fmt.Sprint(value))
@@ -52,10 +62,6 @@ func (c *Config) topicConfigCandidates() []map[string]*string {
 	prefer("unclean.leader.election.enable", false)
 	prefer("message.timestamp.before.max.ms", int64(math.MaxInt64))
 	prefer("max.decompressed.message.bytes", maxBatchBytes)
-
-	if c.defaultRetention {
-		candidates = append(candidates, map[string]*string{"cleanup.policy": new("delete")})
-	}
 	return candidates
 }
 

@@ -25,8 +25,13 @@ func TestLogSaysWhatBecomesOfRejects(t *testing.T) {
 	for _, want := range []string{
 		"dead letters cannot be written (UNKNOWN_TOPIC_OR_PARTITION), so rejected records are released",
 		"are withheld, which also holds up other records",
-		"the broker has archived records that have no dead letter",
+		"dead letters wait in memory",
 	} {
 		testkit.Eventually(t, want, func() bool { return r.notices.has(want) })
+	}
+
+	r.policy.Close()
+	if want := "the broker has archived records that have no dead letter"; !r.notices.has(want) {
+		t.Errorf("got the messages %q after Close, want %q", r.notices.all, want)
 	}
 }

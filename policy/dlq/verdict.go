@@ -122,7 +122,7 @@ func causeForError(err error) policy.Cause {
 
 // fallbackEffects says what each choice of on_failure means for the operator.
 var fallbackEffects = map[itemState]string{
-	stateReleased:  "rejected records are released, and lose their delivery attempts",
+	stateReleased:  "rejected records are released, and lose a delivery attempt",
 	stateRenewed:   "records that a policy would settle are renewed, and may block their partitions",
 	stateWithheld:  "acknowledgements of their partitions are withheld, which also holds up other records",
 	stateForwarded: "rejected records are lost",

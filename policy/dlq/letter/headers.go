@@ -41,6 +41,12 @@ const (
 	HeaderAuditRef      = "ackproxy.audit.ref"
 )
 
+// The header of an uncertain dead letter, and its value.
+const (
+	headerUncertain = "ackproxy.dlq.uncertain"
+	uncertainLimit  = "delivery_limit"
+)
+
 // Version is the version of the headers. Version 1 is not written; a later one names itself in HeaderVersion.
 const (
 	Version       = 1
@@ -98,7 +104,7 @@ var ackproxyHeaderNames = func() map[string]bool {
 	for _, n := range [...]string{
 		HeaderID, HeaderReason, HeaderHops, HeaderTime, HeaderTopicID, HeaderTimestamp, HeaderTimestampType,
 		HeaderMember, HeaderClientID,
-		HeaderPrincipal, HeaderPayload, HeaderMissing, HeaderAPI, HeaderAuditRef, HeaderVersion,
+		HeaderPrincipal, HeaderPayload, HeaderMissing, HeaderAPI, HeaderAuditRef, HeaderVersion, headerUncertain,
 		kipTopic, kipPartition, kipOffset, kipGroup, kipCount, kipMessage,
 		springTopic, springPartition, springOffset, springTimestamp, springTimestampType, springGroup, springMessage,
 		springException, springStackTrace,
@@ -235,6 +241,9 @@ func (l *Letter) addAckproxyHeaders(b *headerBuilder, hops int) {
 	b.addIfNotEmpty(HeaderMissing, missing)
 	b.addIfNotEmpty(HeaderAPI, l.API)
 	b.addIfNotEmpty(HeaderAuditRef, l.AuditRef)
+	if l.LimitUnknown {
+		b.addString(headerUncertain, uncertainLimit)
+	}
 }
 
 const timeLayout = "2006-01-02T15:04:05.000Z07:00"

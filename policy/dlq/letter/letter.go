@@ -60,6 +60,9 @@ type Letter struct {
 	API      string // the request that carried the rejection, such as "ShareFetch"; empty if the loss was inferred
 	AuditRef string // connection and correlation id, as in the audit log
 	Time     time.Time
+	// LimitUnknown marks an uncertain dead letter: the group's delivery limit was not known, so the record may have
+	// been delivered again.
+	LimitUnknown bool
 
 	Payload Payload
 	Missing string         // why the payload is Unavailable

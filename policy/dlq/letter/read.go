@@ -30,6 +30,7 @@ type Info struct {
 	Time          time.Time // when the record was dead-lettered
 	Timestamp     time.Time // the original record's time
 	AppendTime    bool      // Timestamp was set by the broker
+	LimitUnknown  bool      // see Letter
 
 	Member, ClientID, Principal, API, AuditRef string
 
@@ -174,6 +175,8 @@ func (i *Info) parseAckproxyHeader(key, text string) {
 		i.ID = text
 	case HeaderVersion:
 		i.Version = int(parseNonNegativeInt(text, 31, 0))
+	case headerUncertain:
+		i.LimitUnknown = true
 	case HeaderReason:
 		i.Reason = Reason(text)
 	case HeaderHops:

@@ -56,6 +56,9 @@ type Row struct {
 	Template string `json:"template"`
 	// Mixed says that the dead letters have various templates, because there are too many for a row each.
 	Mixed bool `json:"mixed,omitempty"`
+
+	// Uncertain counts the uncertain dead letters whose record was neither replayed, discarded nor accepted.
+	Uncertain int `json:"uncertain"`
 }
 
 // Letter is one dead letter.
@@ -93,6 +96,9 @@ type Letter struct {
 	// ReplayedBy and DiscardedBy are the users that the history claims. Several users are separated by commas.
 	ReplayedBy  string `json:"replayed_by,omitempty"`
 	DiscardedBy string `json:"discarded_by,omitempty"`
+
+	// Uncertain says that the group's delivery limit was not known, so that the record may have been delivered again.
+	Uncertain bool `json:"uncertain"`
 }
 
 // Summary counts dead letters.
@@ -161,6 +167,9 @@ func (s *Summary) Add(r Letter, isDeadLetter bool) {
 	}
 	if r.AcceptedLate {
 		totals.AcceptedLate++
+	}
+	if r.Uncertain && !r.Accepted && !r.Discarded && r.ReturnedTo == "" {
+		totals.Uncertain++
 	}
 
 	if r.ReturnedTo != "" {

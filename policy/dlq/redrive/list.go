@@ -36,7 +36,7 @@ type Range struct {
 const MaxListedRecords = 5_000_000
 
 // certainCauses are replayed without Options.Include. A range without a cause was written by hand.
-var certainCauses = []string{"", "rejected", "delivery_limit", "letter_lost", "no_payload", "skipped"}
+var certainCauses = []string{"", "rejected", causeDeliveryLimit, "letter_lost", "no_payload", "skipped"}
 
 // listFilterKeys are the keys, apart from those about the payload, for which a Range has a value.
 var listFilterKeys = []string{

@@ -118,10 +118,10 @@ func (r *redriver) indexDeadLetters(ctx context.Context, spans partitionSpans) e
 		if group := r.failedGroups.assignGroupBit(dead); r.needsReplay(dead) {
 			state.groupBits |= group
 		}
-		if r.needsReplay(dead) && r.Filter.matchesDeadLetter(dead, r.now) {
+		if r.needsReplay(dead) && r.excludedCause(dead) == "" && r.Filter.matchesDeadLetter(dead, r.now) {
 			state.flags |= flagSelected
 		}
-		if state.flags&flagSelected != 0 || dead.payloadRank > 0 {
+		if state.flags&flagSelected != 0 || dead.payloadRank > 0 || dead.LimitUnknown {
 			r.index.states[key] = state
 		}
 

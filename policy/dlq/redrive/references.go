@@ -3,7 +3,6 @@ package redrive
 import (
 	"cmp"
 	"context"
-	"maps"
 	"slices"
 	"unique"
 
@@ -115,7 +114,7 @@ func (r *sourceReplayer) collectReferencesFromDLQ(ctx context.Context) error {
 		}
 
 		if r.needsSourceRecord(dead) && r.countAndSelect(dead) {
-			r.addReference(dead, "")
+			r.addReference(dead, r.excludedCause(dead))
 		} else if r.needsReplay(dead) { // its group repeats no work if another dead letter replays the record
 			key, state := r.lookupReferenceState(newReference(dead, ""))
 			state.groupBits |= r.failedGroups.assignGroupBit(dead)
@@ -192,7 +191,6 @@ func (r *sourceReplayer) lookupReferenceState(ref sourceRecordRef) (indexKey, re
 
 // dropUnwantedReferences counts and removes the references that were replayed already, or that need Options.Include.
 func (r *sourceReplayer) dropUnwantedReferences() {
-	causes := map[string]bool{}
 	wanted := r.references[:0]
 	for _, ref := range r.references {
 		_, state := r.lookupReferenceState(ref)
@@ -200,13 +198,11 @@ func (r *sourceReplayer) dropUnwantedReferences() {
 		case state.flags&flagReplayed != 0, r.wasReplayedFromOldTopic(ref):
 			r.result.Duplicates++
 		case cause != "":
-			r.result.Skipped.Uncertain++
-			causes[cause] = true
+			r.result.countSkippedAsUncertain(cause, 1)
 		default:
 			wanted = append(wanted, ref)
 		}
 	}
 
 	r.references = wanted
-	r.result.UncertainCauses = slices.Sorted(maps.Keys(causes))
 }

@@ -1,5 +1,7 @@
 package redrive
 
+import "slices"
+
 // Result says what a redrive has done, or would do.
 type Result struct {
 	Topic    string         `json:"topic"`
@@ -58,7 +60,7 @@ type Skipped struct {
 	// the source topic was recreated or truncated, so the offset means another record
 	Recreated int64 `json:"recreated"`
 	Timestamp int64 `json:"timestamp"` // the timestamp at the offset suggests another record
-	Uncertain int64 `json:"uncertain"` // the list is not sure that the record was lost
+	Uncertain int64 `json:"uncertain"` // the record may not have been lost
 
 	// The position does not move past the following, so the next run tries them again. See Options.IgnoreGroups.
 
@@ -81,6 +83,13 @@ func (r *Result) countSkippedWithoutPayload(topic string, count int64) {
 	r.Skipped.NoPayload += count
 }
 
+func (r *Result) countSkippedAsUncertain(cause string, count int64) {
+	if at, found := slices.BinarySearch(r.UncertainCauses, cause); !found {
+		r.UncertainCauses = slices.Insert(r.UncertainCauses, at, cause)
+	}
+	r.Skipped.Uncertain += count
+}
+
 func (r *Result) addCounts(o *Result) {
 	r.Read += o.Read
 	r.Redriven += o.Redriven
@@ -98,6 +107,10 @@ func (r *Result) addCounts(o *Result) {
 	r.Skipped.NoGroup += o.Skipped.NoGroup
 	r.Skipped.Behind += o.Skipped.Behind
 	r.Discarded += o.Discarded
+	r.Skipped.Uncertain += o.Skipped.Uncertain
+	for _, cause := range o.UncertainCauses {
+		r.countSkippedAsUncertain(cause, 0)
+	}
 
 	for topic, groups := range o.OtherGroups {
 		addGroups(&r.OtherGroups, topic, groups)

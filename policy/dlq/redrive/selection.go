@@ -87,6 +87,14 @@ func (r *redriver) needsReplay(dead *deadLetter) bool {
 	return !r.isCancelledByAccept(dead) && (!dead.discarded || slices.Contains(r.Include, IncludeDiscarded))
 }
 
+// excludedCause returns the value that Options.Include lacks for an uncertain dead letter, or "".
+func (r *redriver) excludedCause(dead *deadLetter) string {
+	if dead.LimitUnknown && !slices.Contains(r.Include, causeDeliveryLimit) {
+		return causeDeliveryLimit
+	}
+	return ""
+}
+
 func (r *redriver) isCancelledByAccept(dead *deadLetter) bool {
 	return dead.accepted && !slices.Contains(r.Include, IncludeAccepted)
 }
@@ -113,6 +121,8 @@ func (r *redriver) countOrSelectDeadLetter(ctx context.Context, sel *replayBatch
 		counts.Accepted++
 	case !shouldReplay && !r.needsReplay(dead):
 		counts.Discarded++
+	case state.flags&(flagSelected|flagReplayed) == 0 && r.excludedCause(dead) != "":
+		counts.countSkippedAsUncertain(r.excludedCause(dead), 1)
 	case !shouldReplay:
 		counts.Duplicates++
 		if state.flags&flagReplayed == 0 && !sel.keys[key] {
