@@ -96,7 +96,7 @@ func (r *responseHandler) reportAcksOfUnseenRecords(outcome *policy.Outcome) {
 		remedy = "ackproxy cannot match this client's connections to each other, because its authentication mechanism hides the principal. "
 	}
 
-	const meanwhile = "With infer: true in dlq, a record gets a dead letter after its last delivery attempt, even if the client accepted the record on that attempt"
+	const meanwhile = "With dlq, a record gets a dead letter after its last delivery attempt, even if the client accepted the record on that attempt"
 	s.log.Warn().Str("client_id", truncateName(req.ClientID)).Str("client", r.conn.info.Client).
 		Str("principal", req.Principal.Name).
 		Str("group", truncateName(req.GroupID)).Msg(harm + remedy + meanwhile)

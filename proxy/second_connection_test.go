@@ -207,7 +207,7 @@ func TestUnseenAcknowledgementsWarn(t *testing.T) {
 			t.Errorf("%s: %v requests are counted, want %v", name, got, c.want)
 		}
 
-		for _, word := range []string{`"client_id":"test"`, "sessionAffinity", "infer: true"} {
+		for _, word := range []string{`"client_id":"test"`, "sessionAffinity", "gets a dead letter after its last"} {
 			if got := strings.Count(log.String(), word); got != min(int(c.want), 1) {
 				t.Errorf("%s: the log has %s %d times, want one warning if any request is counted:\n%s",
 					name, word, got, log)

@@ -224,7 +224,7 @@ tests:
           - exp_labels: {severity: ticket, namespace: shop}
             exp_annotations:
               summary: 'A client acknowledges records that it has received through another proxy in shop'
-              action: 'Its Rejects get no dead letter. Give the load balancer affinity by client address, and set infer in dlq. The log of ackproxy names the client.'
+              action: 'Its Rejects get no dead letter. Give the load balancer affinity by client address. The log of ackproxy names the client.'
               runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#ackproxyunseenacknowledgements
   - name: AckproxyUnseenAcknowledgements is quiet
     interval: 1m
@@ -375,6 +375,30 @@ tests:
       - alertname: DeadLettersWithoutPolicy
         eval_time: 12m
         exp_alerts: []
+  - name: DeadLettersHaveNoPlace fires
+    interval: 1m
+    input_series:
+      - {series: 'ackproxy_dlq_unplaced{instance="i",policy="p"}', values: '0x5 1x10 0x10'}
+    alert_rule_test:
+      - alertname: DeadLettersHaveNoPlace
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: {severity: page}
+            exp_annotations:
+              summary: 'Neither their topic nor the spool takes the dead letters of i'
+              action: 'Repair the dead-letter topic, or the spool. The log names both causes. Until then their groups are paused, and a restart can lose the dead letters.'
+              runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#deadlettershavenoplace
+      - alertname: DeadLettersHaveNoPlace
+        eval_time: 19m
+        exp_alerts: []
+  - name: DeadLettersHaveNoPlace is quiet
+    interval: 15s
+    input_series:
+      - {series: 'ackproxy_dlq_unplaced{instance="i",policy="p"}', values: '0x20 1 1 0x20'}
+    alert_rule_test:
+      - alertname: DeadLettersHaveNoPlace
+        eval_time: 6m
+        exp_alerts: []
   - name: DeadLetterSpoolUnusable fires
     interval: 1m
     input_series:
@@ -451,7 +475,7 @@ tests:
           - exp_labels: {severity: page}
             exp_annotations:
               summary: 'Records have reached the delivery limit without a dead letter in i'
-              action: 'ackproxy report --records lost lists the records, and ackproxy dlq redrive --records replays them. A dlq policy with infer: true keeps such records.'
+              action: 'ackproxy report --records lost lists the records, and ackproxy dlq redrive --records replays them. A dlq policy keeps such records.'
               runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#recordsgivenupwithoutdeadletter
   - name: RecordsGivenUpWithoutDeadLetter is quiet
     interval: 1m
@@ -1139,7 +1163,7 @@ tests:
           - exp_labels: {severity: page}
             exp_annotations:
               summary: 'Records have reached the delivery limit without a dead letter in group=crashes'
-              action: 'ackproxy report --records lost lists the records, and ackproxy dlq redrive --records replays them. A dlq policy with infer: true keeps such records.'
+              action: 'ackproxy report --records lost lists the records, and ackproxy dlq redrive --records replays them. A dlq policy keeps such records.'
               runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#recordsgivenupwithoutdeadletter
       - alertname: LastDeliveryDiedWithProxy
         eval_time: 2m

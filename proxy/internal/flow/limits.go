@@ -40,7 +40,7 @@ func (c *Controller) EachLimit(f func(l fetchlimit.Limit, group string)) { c.act
 
 // PausedGroups counts the groups that get no records, or only single ones, because a policy has failed or is down.
 func (c *Controller) PausedGroups() int {
-	groups := c.pauses.Names()
+	groups := append(c.pauses.Names(), c.groupsPausedByHolds()...)
 	c.activeLimits.Each(func(l fetchlimit.Limit, group string) {
 		if l.Reason == fetchlimit.PolicyDown {
 			groups = append(groups, group)
@@ -59,10 +59,18 @@ func (c *Controller) limitsForRequest(client Client, req *policy.Request) (all [
 	if c.cfg.Policies.Pauses() {
 		all = append(all, c.policyDownLimit())
 	}
-	if state, failedPolicy := c.pauses.State(req.GroupID); state != pause.Running {
+	if state, failedPolicy := c.failureState(req.GroupID); state != pause.Running {
 		all = append(all, policyFailureLimit(state, failedPolicy))
 	}
 	return all
+}
+
+// failureState returns how far a policy that has failed, or that holds the group, limits a group.
+func (c *Controller) failureState(group []byte) (state pause.State, policyName string) {
+	if holder, isPaused := c.PausingHolder(group); isPaused {
+		return pause.Paused, holder
+	}
+	return c.pauses.State(group)
 }
 
 func (c *Controller) policyDownLimit() fetchlimit.Limit {
@@ -94,7 +102,7 @@ func (c *Controller) isLimitActive(l fetchlimit.Limit, group string) bool {
 	case fetchlimit.PolicyDown:
 		return c.cfg.Policies.Pauses() && l == c.policyDownLimit()
 	case fetchlimit.PolicyFailed:
-		state, failedPolicy := c.pauses.State([]byte(group))
+		state, failedPolicy := c.failureState([]byte(group))
 		return state != pause.Running && l == policyFailureLimit(state, failedPolicy)
 	case fetchlimit.SlowStarting:
 		return c.paces.HoldsBack(l)
