@@ -43,7 +43,7 @@ func TestValidateKafkaClient(t *testing.T) {
 			clitest.ConfigFile(t, text+"ssl.ca.location=none.pem")}, 2,
 			":6:1: ssl.ca.location: the file cannot be read"},
 		"properties as YAML":      {text, nil, 2, "--command-config"},
-		"no access to the source": {elsewhere, nil, 0, "delivery limits are assumed"},
+		"no access to the source": {elsewhere, nil, 0, "neither records nor delivery limits"},
 		"kafka_client as source":  {section + elsewhere, nil, 0, ""},
 		"the cluster as source":   {"upstream: {bootstrap: 'a:1,b:1'}\n" + elsewhere, nil, 0, ""},
 	} {

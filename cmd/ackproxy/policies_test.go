@@ -206,7 +206,8 @@ func TestDocumentedPolicies(t *testing.T) {
 	}{
 		{yamlOf(t, "../../docs/reference/endpoints.md", ""), 1}, {commented, 3}, {letters, 1},
 		{letters + yamlOf(t, "../../docs/dead-letters.md", "## Choose the topic"), 1},
-		{letters + yamlOf(t, reference, "## Where dead letters go") + yamlOf(t, reference, "## Stop a group"), 1},
+		{letters + "    config:\n" + yamlOf(t, reference, "## Where dead letters go") +
+			yamlOf(t, reference, "## Stop a group"), 1},
 	} {
 		file := clitest.ConfigFile(t, c.text)
 		if r := clitest.InProcess(t, "plugins", "list", "-c", file, "-o", "json"); r.Status != 0 ||

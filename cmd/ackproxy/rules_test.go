@@ -25,7 +25,7 @@ func TestCommandsWithRules(t *testing.T) {
 		{"validate --rules " + broken, 2, []string{broken + ":3:"}},
 		{"run --rules " + broken, 2, []string{broken + ":3:"}},
 		{"run --rules absent.yaml", 2, []string{"--rules: absent.yaml cannot be read"}},
-		{"validate -c " + withDLQ("  - {name: r, builtin: rules, config: {rules: []}}"), 2, []string{"put dlq last"}},
+		{"validate -c " + withDLQ("  - {name: r, builtin: rules, config: {rules: []}}"), 0, nil},
 		{"validate -c " +
 			clitest.ConfigFile(t, "policies:\n- name: r\n  builtin: rules\n  config:\n    rules:\n    - {name: a}"), 2,
 			[]string{":6:", "match has no type"}},

@@ -60,6 +60,11 @@ groups:
               unless on () (ackproxy_dlq_spool_age_seconds > 20 or ackproxy_fleet_topic_up == 0)
           ) unless on () ackproxy_fleet_ongoing_findings{cause=~"state_topic|no_leader|below_min_isr|acks_fail"} > 0
         labels: {alert: DeadLetterTopicUnreachable}
+      - record: ackproxy:symptom
+        expr: |
+          max by (job, instance, namespace, pod) (ackproxy_dlq_unplaced > 0)
+            unless on (job, instance) max_over_time(ackproxy:symptom{alert="AckproxyCannotReachBrokers"}[1m])
+        labels: {alert: DeadLettersHaveNoPlace}
 
       # A loss is a fault at once, and for ten minutes. A pod can be gone before Prometheus has seen its counters, so
       # ackproxy live reports the same losses by group.
@@ -268,7 +273,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: 'A client acknowledges records that it has received through another proxy{{ with $labels.namespace }} in {{ . }}{{ end }}'
-          action: 'Its Rejects get no dead letter. Give the load balancer affinity by client address, and set infer in dlq. The log of ackproxy names the client.'
+          action: 'Its Rejects get no dead letter. Give the load balancer affinity by client address. The log of ackproxy names the client.'
           runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#ackproxyunseenacknowledgements
       - alert: AckproxyPluginDown
         expr: count by (namespace, policy) (count by (namespace, policy, name) (ackproxy:fault{alert="AckproxyPluginDown"}))
@@ -392,6 +397,17 @@ groups:
             {{ if lt $i 3 }} {{ .Labels.name }}{{ else if eq $i 3 }} and others{{ end }}{{ end }}
           action: 'Run ackproxy validate --online with the settings of such a proxy, and repair what it names. A replaced pod loses the dead letters in its spool.'
           runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#deadlettertopicunreachable
+      - alert: DeadLettersHaveNoPlace
+        expr: count (count by (name) (ackproxy:fault{alert="DeadLettersHaveNoPlace"}))
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: >-
+            Neither their topic nor the spool takes the dead letters of
+            {{- range $i, $_ := query "count by (name) (ackproxy:fault{alert='DeadLettersHaveNoPlace'})" | sortByLabel "name" -}}
+            {{ if lt $i 3 }} {{ .Labels.name }}{{ else if eq $i 3 }} and others{{ end }}{{ end }}
+          action: 'Repair the dead-letter topic, or the spool. The log names both causes. Until then their groups are paused, and a restart can lose the dead letters.'
+          runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#deadlettershavenoplace
       - alert: DeadLettersWait
         expr: ackproxy_dlq_spool_age_seconds > 600
         for: 5m
@@ -473,7 +489,7 @@ groups:
             Records have reached the delivery limit without a dead letter in
             {{- range $i, $_ := query "count by (name) (ackproxy:fault{alert='RecordsGivenUpWithoutDeadLetter'})" | sortByLabel "name" -}}
             {{ if lt $i 3 }} {{ .Labels.name }}{{ else if eq $i 3 }} and others{{ end }}{{ end }}
-          action: 'ackproxy report --records lost lists the records, and ackproxy dlq redrive --records replays them. A dlq policy with infer: true keeps such records.'
+          action: 'ackproxy report --records lost lists the records, and ackproxy dlq redrive --records replays them. A dlq policy keeps such records.'
           runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#recordsgivenupwithoutdeadletter
       - alert: ShareRecordsLost
         expr: count (count by (name) (ackproxy:fault{alert="ShareRecordsLost"}))

@@ -73,7 +73,7 @@ func (a *App) LogStartup() {
 		a.log.Info().Msg("connections to brokers use TLS; brokers see " + describeUpstreamCertificate(&t))
 	}
 
-	for _, p := range a.config.Policies {
+	for _, p := range a.config.PoliciesInOrder() {
 		a.log.Info().Str("policy", p.Name).Str("program", cmp.Or(p.Plugin.Path, p.Implementation())).
 			Msg("policy in use")
 	}

@@ -305,6 +305,8 @@ func formatOutcomeColumn(l *redrive.Letter) string {
 		return "\taccepted later"
 	case l.AcceptedLate:
 		return "\tfinished, and accepted late"
+	case l.Uncertain:
+		return "\tuncertain: the delivery limit was not known"
 	}
 	return ""
 }
@@ -358,6 +360,7 @@ func (i *inspection) printSummary(readAll bool) error {
 					english.OneOrMany(r.AcceptedLate, "was", "were"))
 			}
 		}
+		printUncertainRows(out, rows)
 		i.printRowCommands(out, rows)
 	case readAll && i.noTopicReason != "":
 		fmt.Fprintf(out, "no dead letters: %s\n", i.noTopicReason)
@@ -370,6 +373,24 @@ func (i *inspection) printSummary(readAll bool) error {
 			english.OneOrMany(n, "is not a dead letter", "are not dead letters"))
 	}
 	return nil
+}
+
+// printUncertainRows says how to replay uncertain dead letters, and how to get no more of them.
+func printUncertainRows(out io.Writer, rows []redrive.Row) {
+	hasUncertain := false
+	for _, r := range rows {
+		if r.Uncertain > 0 {
+			hasUncertain = true
+			fmt.Fprintf(out, "%d of group %s in %s %s uncertain; --letters marks them.\n",
+				r.Uncertain, visibleOrDash(r.Group), term.Visible(r.DLQ), english.OneOrMany(r.Uncertain, "is", "are"))
+		}
+	}
+	if hasUncertain {
+		fmt.Fprintln(out, "The proxy did not know the group's delivery limit, so such a record may have been delivered "+
+			"again, and processed. A redrive skips it without --include delivery_limit. To get no more uncertain dead "+
+			"letters, give the source of the dlq policy DescribeConfigs on the group and the cluster, or set "+
+			"group.delivery_limit in the policy's config.")
+	}
 }
 
 func (i *inspection) printTable(out io.Writer, rows []redrive.Row) {

@@ -106,7 +106,7 @@ func loadPolicies(cmd *cobra.Command, file string, skipPluginFiles bool) (config
 
 func listPolicies(c config.Config) (all []listedPolicy, ok bool) {
 	ok = true
-	for _, p := range c.Policies {
+	for _, p := range c.PoliciesInOrder() {
 		l := listedPolicy{
 			Name:       p.Name,
 			Kind:       "plugin",

@@ -93,7 +93,7 @@ func TestConfiguredDeliveryLimit(t *testing.T) {
 			1: `ackproxy_dlq_lost\w*{policy="letters"} 1`,
 		} {
 			file := clitest.ConfigFile(t,
-				fmt.Sprintf("audit: {delivery_limits: {billing: 2}}\npolicies: [{name: letters, %s, config: {budget: 10s, cluster: {bootstrap: [%s]}}}]",
+				fmt.Sprintf("audit: {delivery_limits: {billing: 2}}\npolicies: [{name: letters, %s, config: {budget: 10s, infer: false, cluster: {bootstrap: [%s]}}}]",
 					as("dlq"), clitest.Cluster(t, kfake.SeedTopics(1, "dlq.orders"))))
 			p := clitest.Start(t, "-c", file, "--upstream", orders(t), "--state", t.TempDir(), "--audit",
 				"file:own.jsonl")

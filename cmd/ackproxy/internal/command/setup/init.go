@@ -35,11 +35,8 @@ audit:
       path: audit.jsonl
       rotate: {max_total: 1GiB}   # deletes the oldest events beyond this size
 policies:
-  - name: dlq                  # keeps rejected records in dlq.TOPIC
+  - name: dlq                  # keeps failed records in dlq.TOPIC
     builtin: dlq
-    config:
-      create: {}               # creates missing DLQ topics
-      infer: true              # also keeps a record that crashes its consumer
 `
 )
 

@@ -152,7 +152,7 @@ func TestLettersAndPauses(t *testing.T) {
 			cluster.SetGroupConfigs("billing", map[string]string{"share.auto.offset.reset": "earliest"})
 			dir := t.TempDir()
 			write(t, dir+"/rules.yaml", "rules: []")
-			config := clitest.ConfigFile(t, "policies: [{name: dlq, "+dlq+"}]")
+			config := clitest.ConfigFile(t, "policies: [{name: dlq, "+dlq+", config: {create: false}}]")
 			proxy := clitest.Start(t, "-c", config, "--upstream", cluster.ListenAddrs()[0], "--rules",
 				dir+"/rules.yaml",
 				"--state", dir, "--audit", "file:"+dir+"/audit.jsonl")

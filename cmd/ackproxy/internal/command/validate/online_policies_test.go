@@ -22,7 +22,7 @@ func TestOnlineBlamesTheSpoolForItsOwnTopic(t *testing.T) {
 		r := clitest.InProcess(t, "validate", "--online", "-c", clitest.ConfigFile(t, fmt.Sprintf(`
 upstream: {bootstrap: [%q]}
 state: {dir: %q}
-policies: [{name: dead, builtin: dlq, config: {topic: dlq.corrected}}]`, cluster, state)))
+policies: [{name: dead, builtin: dlq, config: {topic: dlq.corrected, create: false}}]`, cluster, state)))
 
 		blamesSpool := strings.Contains(r.Out, dlq.SpoolDir(state, "dead")+" cannot be delivered: "+spooledTopic) &&
 			strings.Contains(r.Out, "spool.md#if-the-topic-can-never-exist")
