@@ -148,11 +148,14 @@ rejudge: ## tool: judge the runs again that a failed simulation has saved; SAVED
 	go test -vet=off -count 1 ./cmd/ackproxy/internal/simulation -run TestSavedRuns -saved '$(abspath $(SAVED))/*'
 
 ##@ Benchmarks
-.PHONY: bench redrive-scale bench-fleet bench-auditor
+.PHONY: bench dlq-defaults redrive-scale bench-fleet bench-auditor
 
 bench: ## measurement: compare ackproxy with other proxies (15 minutes); BENCH has other arguments for go run ./bench
 	-go run ./bench install
 	go run ./bench $(or $(BENCH),headline)
+
+dlq-defaults: ## measurement: count lost records and needless dead letters of healthy groups through restarts, beside the ackproxy OLD (10 minutes)
+	E2E_OLD_ACKPROXY=$(OLD) go test -timeout 30m -v -run '^$$' -bench HealthyGroups -benchtime 1x ./e2e/dlqdefaults
 
 redrive-scale: ## measurement: measure time and memory of a redrive of 100,000 and 1,000,000 dead letters, of scattered offsets, and the cost of small batches (5 minutes)
 	go test -timeout 30m -run '^$$' -bench Redrive -benchtime 1x ./e2e

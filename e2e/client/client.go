@@ -56,6 +56,7 @@ type Spec struct {
 	Poison           int           // above 0: records whose offset is a multiple of this are always released
 	Hang             int           // Java only; above 0: it renews the records with this offset for ever
 	Failures         int           // percent of the deliveries that are rejected, at random
+	Retries          int           // percent of the deliveries that are released, at random; Java and Python only
 	Outage           string        // all deliveries are rejected while this file exists
 	FailFast         bool          // no time is spent on a record during the outage
 	OutageEvery      int           // above 0: the outage concerns only offsets that are multiples of this
@@ -154,6 +155,9 @@ func (s Spec) args() []string {
 	}
 	if s.Failures > 0 || s.Outage != "" {
 		a = append(a, "--failures", strconv.Itoa(s.Failures), "--outage", s.Outage, "--outage-every", strconv.Itoa(max(s.OutageEvery, 1)))
+	}
+	if s.Retries > 0 {
+		a = append(a, "--retries", strconv.Itoa(s.Retries))
 	}
 	if s.FailFast {
 		a = append(a, "--fail-fast", "1")

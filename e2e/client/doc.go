@@ -12,6 +12,7 @@
 //	--hang N                Java only: renews the records with the offset N for ever
 //	--poison N              always releases records whose offset is a multiple of N
 //	--failures N            rejects N % of the deliveries at random
+//	--retries N             Java and Python only: releases N % of the deliveries at random
 //	--outage FILE           rejects all while the file exists, or with --outage-every N each Nth offset
 //	--work N                works N ms on each record, and accepts all
 //	--poll-work N           not for kafkats: works N ms on each poll, however many records it has

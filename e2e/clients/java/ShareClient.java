@@ -184,6 +184,7 @@ public class ShareClient {
         if (!args.getOrDefault("outage", "").isEmpty() && r.offset() % Integer.parseInt(args.get("outage-every")) == 0
             && new java.io.File(args.get("outage")).exists()) return AcknowledgeType.REJECT;
         if (r.offset() == Long.parseLong(args.getOrDefault("hang", "-1"))) return AcknowledgeType.RENEW;
+        if (Math.random() * 100 < Integer.parseInt(args.getOrDefault("retries", "0"))) return AcknowledgeType.RELEASE;
         if (poison > 0 && r.offset() % poison == 0) return AcknowledgeType.RELEASE;
         if (work > 0) return AcknowledgeType.ACCEPT;
         int delivery = r.deliveryCount().orElse((short) 1);

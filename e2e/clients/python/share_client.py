@@ -127,6 +127,8 @@ class Client:
         in_outage = m.offset() % self.args.outage_every == 0 and os.path.exists(self.args.outage)
         if random.randrange(100) < self.args.failures or in_outage:
             return "reject"
+        if random.randrange(100) < self.args.retries:
+            return "release"
         if self.args.poison > 0 and m.offset() % self.args.poison == 0:
             return "release"
         if self.args.work > 0:
@@ -172,7 +174,7 @@ def main():
         p.add_argument("--" + name, required=True)
     for name in ("count", "seed", "max-poll"):
         p.add_argument("--" + name, required=True, type=int)
-    for name in ("rejects", "work", "poll-work", "poison", "failures", "fail-fast"):
+    for name in ("rejects", "work", "poll-work", "poison", "failures", "retries", "fail-fast"):
         p.add_argument("--" + name, default=0, type=int)
     p.add_argument("--outage-every", default=1, type=int)
     for name in ("ca", "cert", "mechanism", "user", "password", "settings", "outage", "poll-errors"):
