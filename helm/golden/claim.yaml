@@ -10,8 +10,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.15.0
-    helm.sh/chart: ackproxy-0.15.0
+    app.kubernetes.io/version: 0.16.0
+    helm.sh/chart: ackproxy-0.16.0
 spec:
   maxUnavailable: 0
   selector:
@@ -31,8 +31,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.15.0
-    helm.sh/chart: ackproxy-0.15.0
+    app.kubernetes.io/version: 0.16.0
+    helm.sh/chart: ackproxy-0.16.0
 data:
   config.yaml: |
     admin:
@@ -74,8 +74,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.15.0
-    helm.sh/chart: ackproxy-0.15.0
+    app.kubernetes.io/version: 0.16.0
+    helm.sh/chart: ackproxy-0.16.0
 spec:
   type: ClusterIP
   selector:
@@ -101,8 +101,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.15.0
-    helm.sh/chart: ackproxy-0.15.0
+    app.kubernetes.io/version: 0.16.0
+    helm.sh/chart: ackproxy-0.16.0
 spec:
   replicas: 1
   selector:
@@ -115,14 +115,14 @@ spec:
   template:
     metadata:
       annotations:
-        checksum/config: 39d3b0b85e15bd9baafdb27ae31f460de054fdd1c1df3e6dc43fb1bf6f521d33
+        checksum/config: eb2ad29445073938b738f45c560c42f52eee07f5ab40a411d2b429dc4810dbd0
       labels:
         app.kubernetes.io/component: gateway
         app.kubernetes.io/instance: edge
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/name: ackproxy
-        app.kubernetes.io/version: 0.15.0
-        helm.sh/chart: ackproxy-0.15.0
+        app.kubernetes.io/version: 0.16.0
+        helm.sh/chart: ackproxy-0.16.0
     spec:
       serviceAccountName: own
       automountServiceAccountToken: false
@@ -139,7 +139,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: ackproxy
-          image: ghcr.io/ackproxy/ackproxy:0.15.0
+          image: ghcr.io/ackproxy/ackproxy:0.16.0
           imagePullPolicy: IfNotPresent
           args:
             - run

@@ -10,8 +10,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.15.0
-    helm.sh/chart: ackproxy-0.15.0
+    app.kubernetes.io/version: 0.16.0
+    helm.sh/chart: ackproxy-0.16.0
 automountServiceAccountToken: false
 ---
 # Source: ackproxy/templates/configmap.yaml
@@ -25,8 +25,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.15.0
-    helm.sh/chart: ackproxy-0.15.0
+    app.kubernetes.io/version: 0.16.0
+    helm.sh/chart: ackproxy-0.16.0
 data:
   config.yaml: |
     admin:
@@ -109,8 +109,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.15.0
-    helm.sh/chart: ackproxy-0.15.0
+    app.kubernetes.io/version: 0.16.0
+    helm.sh/chart: ackproxy-0.16.0
 spec:
   type: ClusterIP
   selector:
@@ -136,8 +136,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.15.0
-    helm.sh/chart: ackproxy-0.15.0
+    app.kubernetes.io/version: 0.16.0
+    helm.sh/chart: ackproxy-0.16.0
 spec:
   replicas: 1
   selector:
@@ -153,14 +153,14 @@ spec:
   template:
     metadata:
       annotations:
-        checksum/config: 01ef5c8bcf3d2c97a18a65e012bafff47648c48bfee26e636c4fc411ed636c18
+        checksum/config: ae1e53f8f9204a1a7a9a7cb6664d2b26ab8ef0b23572c8658ba14107d759cf4a
       labels:
         app.kubernetes.io/component: gateway
         app.kubernetes.io/instance: edge
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/name: ackproxy
-        app.kubernetes.io/version: 0.15.0
-        helm.sh/chart: ackproxy-0.15.0
+        app.kubernetes.io/version: 0.16.0
+        helm.sh/chart: ackproxy-0.16.0
     spec:
       serviceAccountName: edge-ackproxy
       automountServiceAccountToken: false
@@ -177,7 +177,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: ackproxy
-          image: ghcr.io/ackproxy/ackproxy:0.15.0
+          image: ghcr.io/ackproxy/ackproxy:0.16.0
           imagePullPolicy: IfNotPresent
           args:
             - run

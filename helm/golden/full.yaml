@@ -10,8 +10,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: gate
-    app.kubernetes.io/version: 0.15.0
-    helm.sh/chart: ackproxy-0.15.0
+    app.kubernetes.io/version: 0.16.0
+    helm.sh/chart: ackproxy-0.16.0
     team: events
 spec:
   minAvailable: 50%
@@ -32,8 +32,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: gate
-    app.kubernetes.io/version: 0.15.0
-    helm.sh/chart: ackproxy-0.15.0
+    app.kubernetes.io/version: 0.16.0
+    helm.sh/chart: ackproxy-0.16.0
     team: events
   annotations:
     example.com/role: gate
@@ -50,8 +50,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: gate
-    app.kubernetes.io/version: 0.15.0
-    helm.sh/chart: ackproxy-0.15.0
+    app.kubernetes.io/version: 0.16.0
+    helm.sh/chart: ackproxy-0.16.0
     team: events
 data:
   config.yaml: |
@@ -112,8 +112,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: gate
-    app.kubernetes.io/version: 0.15.0
-    helm.sh/chart: ackproxy-0.15.0
+    app.kubernetes.io/version: 0.16.0
+    helm.sh/chart: ackproxy-0.16.0
     team: events
   annotations:
     example.com/internal: "true"
@@ -154,8 +154,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: gate
-    app.kubernetes.io/version: 0.15.0
-    helm.sh/chart: ackproxy-0.15.0
+    app.kubernetes.io/version: 0.16.0
+    helm.sh/chart: ackproxy-0.16.0
     team: events
 spec:
   replicas: 3
@@ -172,15 +172,15 @@ spec:
   template:
     metadata:
       annotations:
-        checksum/config: 7f59e8ce853c748370e3f6190a73637205d3ba04a36e4865504173cb1ab3bd49
+        checksum/config: 82a679135689361146f274e44567831999ea7b54fcd9ce87a359e74414c25e08
         prometheus.io/scrape: "true"
       labels:
         app.kubernetes.io/component: gateway
         app.kubernetes.io/instance: edge
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/name: gate
-        app.kubernetes.io/version: 0.15.0
-        helm.sh/chart: ackproxy-0.15.0
+        app.kubernetes.io/version: 0.16.0
+        helm.sh/chart: ackproxy-0.16.0
         team: events
         tier: edge
     spec:

@@ -10,8 +10,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.15.0
-    helm.sh/chart: ackproxy-0.15.0
+    app.kubernetes.io/version: 0.16.0
+    helm.sh/chart: ackproxy-0.16.0
 spec:
   maxUnavailable: 1
   selector:
@@ -31,8 +31,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.15.0
-    helm.sh/chart: ackproxy-0.15.0
+    app.kubernetes.io/version: 0.16.0
+    helm.sh/chart: ackproxy-0.16.0
 data:
   config.yaml: |
     admin:
@@ -74,8 +74,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.15.0
-    helm.sh/chart: ackproxy-0.15.0
+    app.kubernetes.io/version: 0.16.0
+    helm.sh/chart: ackproxy-0.16.0
   annotations:
     example.com/backup: "true"
 spec:
@@ -97,8 +97,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.15.0
-    helm.sh/chart: ackproxy-0.15.0
+    app.kubernetes.io/version: 0.16.0
+    helm.sh/chart: ackproxy-0.16.0
 spec:
   type: ClusterIP
   selector:
@@ -124,8 +124,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.15.0
-    helm.sh/chart: ackproxy-0.15.0
+    app.kubernetes.io/version: 0.16.0
+    helm.sh/chart: ackproxy-0.16.0
 spec:
   replicas: 1
   selector:
@@ -138,14 +138,14 @@ spec:
   template:
     metadata:
       annotations:
-        checksum/config: 51e3f016cc8174a738ffbc80e7d11581860d05bb5a6de1e0f958cc193cc30e70
+        checksum/config: 8bd6e89d3e62c826c80fdcb232c8f13b9a38afd27daf9b77c83c725511789d3d
       labels:
         app.kubernetes.io/component: gateway
         app.kubernetes.io/instance: edge
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/name: ackproxy
-        app.kubernetes.io/version: 0.15.0
-        helm.sh/chart: ackproxy-0.15.0
+        app.kubernetes.io/version: 0.16.0
+        helm.sh/chart: ackproxy-0.16.0
     spec:
       serviceAccountName: default
       automountServiceAccountToken: false
@@ -162,7 +162,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: ackproxy
-          image: ghcr.io/ackproxy/ackproxy:0.15.0
+          image: ghcr.io/ackproxy/ackproxy:0.16.0
           imagePullPolicy: IfNotPresent
           args:
             - run

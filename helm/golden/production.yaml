@@ -10,8 +10,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.15.0
-    helm.sh/chart: ackproxy-0.15.0
+    app.kubernetes.io/version: 0.16.0
+    helm.sh/chart: ackproxy-0.16.0
 spec:
   podSelector:
     matchLabels:
@@ -48,8 +48,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.15.0
-    helm.sh/chart: ackproxy-0.15.0
+    app.kubernetes.io/version: 0.16.0
+    helm.sh/chart: ackproxy-0.16.0
 automountServiceAccountToken: false
 ---
 # Source: ackproxy/templates/configmap.yaml
@@ -63,8 +63,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.15.0
-    helm.sh/chart: ackproxy-0.15.0
+    app.kubernetes.io/version: 0.16.0
+    helm.sh/chart: ackproxy-0.16.0
 data:
   config.yaml: |
     admin:
@@ -116,8 +116,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.15.0
-    helm.sh/chart: ackproxy-0.15.0
+    app.kubernetes.io/version: 0.16.0
+    helm.sh/chart: ackproxy-0.16.0
 spec:
   type: ClusterIP
   selector:
@@ -140,8 +140,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.15.0
-    helm.sh/chart: ackproxy-0.15.0
+    app.kubernetes.io/version: 0.16.0
+    helm.sh/chart: ackproxy-0.16.0
 spec:
   replicas: 3
   serviceName: edge-ackproxy
@@ -157,14 +157,14 @@ spec:
   template:
     metadata:
       annotations:
-        checksum/config: f63e144b289fa3e5a1459fae9bac4d388c2bfdb8944b86391095b66724b47852
+        checksum/config: 5234647a529e054bed9baaf40a9b64439d228cf126313b2e7a42b79102b6d41b
       labels:
         app.kubernetes.io/component: gateway
         app.kubernetes.io/instance: edge
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/name: ackproxy
-        app.kubernetes.io/version: 0.15.0
-        helm.sh/chart: ackproxy-0.15.0
+        app.kubernetes.io/version: 0.16.0
+        helm.sh/chart: ackproxy-0.16.0
     spec:
       serviceAccountName: edge-ackproxy
       automountServiceAccountToken: false
@@ -178,7 +178,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: ackproxy
-          image: ghcr.io/ackproxy/ackproxy:0.15.0
+          image: ghcr.io/ackproxy/ackproxy:0.16.0
           imagePullPolicy: IfNotPresent
           args:
             - run
@@ -261,8 +261,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.15.0
-    helm.sh/chart: ackproxy-0.15.0
+    app.kubernetes.io/version: 0.16.0
+    helm.sh/chart: ackproxy-0.16.0
 spec:
   secretName: edge-ackproxy-tls
   dnsNames: ["*.kafka.example.com"]
@@ -282,8 +282,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.15.0
-    helm.sh/chart: ackproxy-0.15.0
+    app.kubernetes.io/version: 0.16.0
+    helm.sh/chart: ackproxy-0.16.0
     release: prometheus
   name: edge-ackproxy
   namespace: kafka
@@ -308,8 +308,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.15.0
-    helm.sh/chart: ackproxy-0.15.0
+    app.kubernetes.io/version: 0.16.0
+    helm.sh/chart: ackproxy-0.16.0
 spec:
   parentRefs:
     - name: public

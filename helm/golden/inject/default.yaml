@@ -12,8 +12,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.15.0
-    helm.sh/chart: ackproxy-inject-0.15.0
+    app.kubernetes.io/version: 0.16.0
+    helm.sh/chart: ackproxy-inject-0.16.0
 spec:
   failurePolicy: Fail
   reinvocationPolicy: Never
@@ -31,7 +31,7 @@ spec:
         {
           "args": dyn(["run", "-c", "/etc/ackproxy/config.yaml"]),
           "env": dyn([{"name": dyn("ACKPROXY_ADMIN_LISTEN"), "value": dyn(":9464")}, {"name": dyn("ACKPROXY_DRAIN_TIMEOUT"), "value": dyn("5s")}, {"name": dyn("ACKPROXY_LISTEN_BOOTSTRAP"), "value": dyn("127.0.0.1:19092")}, {"name": dyn("ACKPROXY_STATE_DIR"), "value": dyn("/var/lib/ackproxy")}, {"name": dyn("ACKPROXY_STATE_EPHEMERAL"), "value": dyn("true")}]),
-          "image": dyn("ghcr.io/ackproxy/ackproxy:0.15.0"),
+          "image": dyn("ghcr.io/ackproxy/ackproxy:0.16.0"),
           "imagePullPolicy": dyn("IfNotPresent"),
           "livenessProbe": dyn({"failureThreshold": dyn(3), "httpGet": dyn({"path": dyn("/livez"), "port": dyn("ackproxy-admin")}), "periodSeconds": dyn(10)}),
           "name": dyn("ackproxy"),
@@ -415,8 +415,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.15.0
-    helm.sh/chart: ackproxy-inject-0.15.0
+    app.kubernetes.io/version: 0.16.0
+    helm.sh/chart: ackproxy-inject-0.16.0
 spec:
   policyName: ackproxy-inject
   matchResources:
@@ -435,8 +435,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.15.0
-    helm.sh/chart: ackproxy-inject-0.15.0
+    app.kubernetes.io/version: 0.16.0
+    helm.sh/chart: ackproxy-inject-0.16.0
 spec:
   policyName: ackproxy-inject
   matchResources:
@@ -458,8 +458,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.15.0
-    helm.sh/chart: ackproxy-inject-0.15.0
+    app.kubernetes.io/version: 0.16.0
+    helm.sh/chart: ackproxy-inject-0.16.0
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -563,8 +563,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.15.0
-    helm.sh/chart: ackproxy-inject-0.15.0
+    app.kubernetes.io/version: 0.16.0
+    helm.sh/chart: ackproxy-inject-0.16.0
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -585,8 +585,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.15.0
-    helm.sh/chart: ackproxy-inject-0.15.0
+    app.kubernetes.io/version: 0.16.0
+    helm.sh/chart: ackproxy-inject-0.16.0
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -609,8 +609,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.15.0
-    helm.sh/chart: ackproxy-inject-0.15.0
+    app.kubernetes.io/version: 0.16.0
+    helm.sh/chart: ackproxy-inject-0.16.0
 spec:
   policyName: ackproxy-check
   validationActions:
@@ -631,8 +631,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.15.0
-    helm.sh/chart: ackproxy-inject-0.15.0
+    app.kubernetes.io/version: 0.16.0
+    helm.sh/chart: ackproxy-inject-0.16.0
 spec:
   policyName: ackproxy-check
   validationActions:
@@ -655,8 +655,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.15.0
-    helm.sh/chart: ackproxy-inject-0.15.0
+    app.kubernetes.io/version: 0.16.0
+    helm.sh/chart: ackproxy-inject-0.16.0
 spec:
   policyName: ackproxy-warn
   validationActions:
@@ -677,8 +677,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.15.0
-    helm.sh/chart: ackproxy-inject-0.15.0
+    app.kubernetes.io/version: 0.16.0
+    helm.sh/chart: ackproxy-inject-0.16.0
 spec:
   policyName: ackproxy-warn
   validationActions:
@@ -701,8 +701,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.15.0
-    helm.sh/chart: ackproxy-inject-0.15.0
+    app.kubernetes.io/version: 0.16.0
+    helm.sh/chart: ackproxy-inject-0.16.0
 spec:
   policyName: ackproxy-label
   validationActions: [Warn]

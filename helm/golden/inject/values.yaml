@@ -9,8 +9,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.15.0
-    helm.sh/chart: ackproxy-inject-0.15.0
+    app.kubernetes.io/version: 0.16.0
+    helm.sh/chart: ackproxy-inject-0.16.0
     team: kafka
 spec:
   selector:
@@ -30,8 +30,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.15.0
-    helm.sh/chart: ackproxy-inject-0.15.0
+    app.kubernetes.io/version: 0.16.0
+    helm.sh/chart: ackproxy-inject-0.16.0
     team: kafka
 spec:
   replicas: 1
@@ -118,8 +118,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.15.0
-    helm.sh/chart: ackproxy-inject-0.15.0
+    app.kubernetes.io/version: 0.16.0
+    helm.sh/chart: ackproxy-inject-0.16.0
     team: kafka
 spec:
   failurePolicy: Fail
@@ -523,8 +523,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.15.0
-    helm.sh/chart: ackproxy-inject-0.15.0
+    app.kubernetes.io/version: 0.16.0
+    helm.sh/chart: ackproxy-inject-0.16.0
     team: kafka
 spec:
   policyName: ackproxy-inject
@@ -544,8 +544,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.15.0
-    helm.sh/chart: ackproxy-inject-0.15.0
+    app.kubernetes.io/version: 0.16.0
+    helm.sh/chart: ackproxy-inject-0.16.0
     team: kafka
 spec:
   policyName: ackproxy-inject
@@ -568,8 +568,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.15.0
-    helm.sh/chart: ackproxy-inject-0.15.0
+    app.kubernetes.io/version: 0.16.0
+    helm.sh/chart: ackproxy-inject-0.16.0
     team: kafka
 spec:
   failurePolicy: Fail
@@ -674,8 +674,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.15.0
-    helm.sh/chart: ackproxy-inject-0.15.0
+    app.kubernetes.io/version: 0.16.0
+    helm.sh/chart: ackproxy-inject-0.16.0
     team: kafka
 spec:
   failurePolicy: Ignore
@@ -697,8 +697,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.15.0
-    helm.sh/chart: ackproxy-inject-0.15.0
+    app.kubernetes.io/version: 0.16.0
+    helm.sh/chart: ackproxy-inject-0.16.0
     team: kafka
 spec:
   failurePolicy: Ignore
@@ -722,8 +722,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.15.0
-    helm.sh/chart: ackproxy-inject-0.15.0
+    app.kubernetes.io/version: 0.16.0
+    helm.sh/chart: ackproxy-inject-0.16.0
     team: kafka
 spec:
   policyName: ackproxy-check
@@ -745,8 +745,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.15.0
-    helm.sh/chart: ackproxy-inject-0.15.0
+    app.kubernetes.io/version: 0.16.0
+    helm.sh/chart: ackproxy-inject-0.16.0
     team: kafka
 spec:
   policyName: ackproxy-check
@@ -770,8 +770,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.15.0
-    helm.sh/chart: ackproxy-inject-0.15.0
+    app.kubernetes.io/version: 0.16.0
+    helm.sh/chart: ackproxy-inject-0.16.0
     team: kafka
 spec:
   policyName: ackproxy-warn
@@ -793,8 +793,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.15.0
-    helm.sh/chart: ackproxy-inject-0.15.0
+    app.kubernetes.io/version: 0.16.0
+    helm.sh/chart: ackproxy-inject-0.16.0
     team: kafka
 spec:
   policyName: ackproxy-warn
@@ -818,8 +818,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.15.0
-    helm.sh/chart: ackproxy-inject-0.15.0
+    app.kubernetes.io/version: 0.16.0
+    helm.sh/chart: ackproxy-inject-0.16.0
     team: kafka
 spec:
   policyName: ackproxy-label
@@ -840,8 +840,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.15.0
-    helm.sh/chart: ackproxy-inject-0.15.0
+    app.kubernetes.io/version: 0.16.0
+    helm.sh/chart: ackproxy-inject-0.16.0
     team: kafka
   annotations:
     helm.sh/hook: pre-install,pre-upgrade
