@@ -29,8 +29,11 @@ const (
 	healthyGroup = "analytics"
 	retryRule    = "  - {name: retry-refunds, match: {group: refunds, type: reject, delivery_count: 1}, do: {change: release}}\n"
 
-	accept int8 = 1
-	reject int8 = 3
+	serverZone = "Asia/Kathmandu" // UTC+05:45, which the browser is unlikely to have
+
+	accept  int8 = 1
+	release int8 = 2
+	reject  int8 = 3
 )
 
 // incident is a proxy with dead letters and rules, whose groups each read a topic of their own.
@@ -39,6 +42,7 @@ type incident struct {
 	proxy     *gateway.Gateway
 	producer  *kgo.Client
 	cluster   *kfake.Cluster
+	network   testkit.Network
 	rulesFile string
 	rules     string
 	workers   map[string]*worker // by group
@@ -54,18 +58,24 @@ type worker struct {
 
 // startIncident starts a proxy whose groups have done nothing yet.
 func startIncident(t *testing.T, groups ...string) *incident {
+	return startIncidentWith(t, nil, groups...)
+}
+
+// startIncidentWith is startIncident with more arguments for the proxy.
+func startIncidentWith(t *testing.T, args []string, groups ...string) *incident {
+	dir := t.TempDir()
+	in := &incident{t: t, rulesFile: filepath.Join(dir, "rules.yaml"), workers: map[string]*worker{}}
 	topics := []string{"dlq.all"}
 	for _, group := range groups {
 		topics = append(topics, topicOf(group))
 	}
 	// The members send no heartbeats, so their sessions must outlast the test.
-	cluster := testkit.Broker(t, kfake.SeedTopics(1, topics...),
+	cluster := testkit.Broker(t, kfake.SeedTopics(1, topics...), kfake.ListenFn(in.network.Listen),
 		kfake.BrokerConfigs(map[string]string{"group.share.record.lock.duration.ms": "600000", "group.share.session.timeout.ms": "600000"}))
 	for _, group := range groups {
 		cluster.SetGroupConfigs(group, map[string]string{"share.auto.offset.reset": "earliest"})
 	}
-	dir := t.TempDir()
-	in := &incident{t: t, cluster: cluster, rulesFile: filepath.Join(dir, "rules.yaml"), workers: map[string]*worker{}}
+	in.cluster = cluster
 	in.addRule(retryRule)
 	config := filepath.Join(dir, "ackproxy.yaml")
 	must(t, os.WriteFile(config, []byte("policies: [{name: dlq, builtin: dlq, config: {topic: dlq.all}}]"), 0o600))
@@ -73,7 +83,8 @@ func startIncident(t *testing.T, groups ...string) *incident {
 	var err error
 	in.proxy, err = gateway.Start(t.Context(), gateway.Options{
 		Upstream: cluster.ListenAddrs()[0], Brokers: 1, Dir: dir,
-		Args: []string{"-c", config, "--rules", in.rulesFile}, Env: []string{"ACKPROXY_AUDIT_INSTANCE=gateway-0"},
+		Args: append([]string{"-c", config, "--rules", in.rulesFile}, args...),
+		Env:  []string{"ACKPROXY_AUDIT_INSTANCE=gateway-0", "TZ=" + serverZone},
 	})
 	must(t, err)
 	t.Cleanup(func() { in.proxy.Kill() })

@@ -49,6 +49,17 @@ func demo(t *testing.T, program string, args ...string) string {
 // browser opens an address in a tab. Warnings and errors of the browser fail the test.
 func browser(t *testing.T, address string) context.Context {
 	t.Helper()
+	return browserAllowing(t, address, func(string) bool { return false })
+}
+
+// browserForOutages is browser for a test in which requests fail.
+func browserForOutages(t *testing.T, address string) context.Context {
+	t.Helper()
+	return browserAllowing(t, address, func(text string) bool { return strings.HasPrefix(text, "Failed to load resource") })
+}
+
+func browserAllowing(t *testing.T, address string, isExpected func(complaint string) bool) context.Context {
+	t.Helper()
 	testenv.Needs(t, "Chromium")
 	if err := kafka.Need("chromium", "chromium"); err != nil {
 		t.Fatal(err)
@@ -70,7 +81,9 @@ func browser(t *testing.T, address string) context.Context {
 			if err != nil {
 				return
 			}
-			t.Errorf("the browser says %s: %s %s", m.Type, m.Text, m.URL)
+			if !isExpected(m.Text) {
+				t.Errorf("the browser says %s: %s %s", m.Type, m.Text, m.URL)
+			}
 		}
 	}()
 	do(t, ctx, chromedp.Navigate(address))
@@ -171,7 +184,7 @@ func command(t *testing.T, ctx context.Context) {
 	} {
 		text := eval(t, ctx, chromedp.Evaluate[string](fmt.Sprintf(`import('/story.js').then(({ Story }) => {
 			const node = document.createElement('div');
-			new Story(node).show(null, { group: %q, topic: 'orders', partition: 0, offset: 3 });
+			new Story(node).show({ absence: 'too_old' }, { group: %q, topic: 'orders', partition: 0, offset: 3 });
 			return node.querySelector('code').textContent;
 		})`, group), chromedp.EvalAwaitPromise))
 		out, err := exec.CommandContext(t.Context(), "sh", "-c", `ackproxy() { printf '%s|' "$@"; }; `+text).CombinedOutput()

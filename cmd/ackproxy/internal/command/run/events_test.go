@@ -107,6 +107,7 @@ func TestEventsFromElsewhere(t *testing.T) {
 			"/":                 closed,
 			"/live":             closed,
 			"/explain":          closed,
+			"/search":           closed,
 			"/livez":            false,
 			"/metrics":          false,
 			"/debug/pprof/heap": true,

@@ -52,7 +52,7 @@ func (w *lagWatcher) partitionsWithStartOffset() (all []sharelag.Partition) {
 // brokerErrorNotes explains on the page why the latest snapshot is incomplete.
 func (w *lagWatcher) brokerErrorNotes() []live.Note {
 	snapshot := w.Latest()
-	if snapshot == nil || snapshot.Err == nil {
+	if snapshot == nil || snapshot.Err == nil || w.brokersOutage() != nil {
 		return nil
 	}
 	return []live.Note{
@@ -80,6 +80,7 @@ func (p *Page) WatchLag(ctx context.Context, source *kgo.Client, warn source.War
 		if reached { // brokers that are down are not burdened, and should be missed only briefly
 			pause = live.LagPollInterval(time.Since(began))
 		}
+		p.lag.EndRound(reached, time.Since(began), pause)
 		if err == nil {
 			failures = 0
 		} else {

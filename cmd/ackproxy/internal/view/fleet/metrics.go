@@ -25,7 +25,7 @@ func registerDesc(name, help string, labels ...string) *prometheus.Desc {
 
 var (
 	proxiesDesc = registerDesc("proxies",
-		"Proxies that send heartbeats (alive), or that fell silent within the last hour without a stop (silent).",
+		"Proxies that send heartbeats (alive), or that fell silent within the last hour without a stop (silent). The series for alive is absent during an outage of the audit topic.",
 		"state")
 	orphanedDesc = registerDesc("orphaned_records",
 		"Records that were on their last delivery when their proxy crashed or fell silent, within the last hour.")
@@ -91,7 +91,9 @@ func (p *Page) Collect(out chan<- prometheus.Metric) {
 	gauge := func(d *prometheus.Desc, n int64, labels ...string) {
 		out <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, float64(n), labels...)
 	}
-	gauge(proxiesDesc, s.alive, "alive")
+	if p.monitor.topicOutage() == nil {
+		gauge(proxiesDesc, s.alive, "alive")
+	}
 	gauge(proxiesDesc, int64(len(s.silent)), "silent")
 	gauge(orphanedDesc, s.orphaned)
 	gauge(lagDesc, s.Lag)

@@ -39,7 +39,8 @@ type monitor struct {
 	sweptAt           time.Time
 	hasSeenHeartbeat  bool // a heartbeat of any proxy was seen, so the index can be read
 
-	proxies rosterCache
+	proxies  rosterCache
+	recovery recovery
 
 	statusAt   time.Time // when the status was set
 	impairedAt time.Time // when the follower last could not read all of the topic
@@ -79,7 +80,8 @@ func (m *monitor) isUnresponsive(r *roster.Run, eventAt time.Time) bool {
 }
 
 func (m *monitor) canDetectUnresponsive() bool {
-	return m.topicStatusLocked().Complete() && m.statusAt.Sub(m.impairedAt) > audittopic.SilentAfter
+	hasRecovered := m.recovery.since.IsZero() && m.statusAt.Sub(m.impairedAt) > audittopic.SilentAfter
+	return hasRecovered && m.topicStatusLocked().Complete()
 }
 
 func (m *monitor) topicStatusLocked() kafkalog.Status {
@@ -115,6 +117,7 @@ func (m *monitor) setTopicStatus(s kafkalog.Status) {
 		m.impairedAt = time.Now()
 	}
 
+	m.updateRecovery(s)
 	m.status = s
 	m.statusAt = time.Now()
 	if time.Since(m.sweptAt) < time.Minute {
@@ -300,7 +303,8 @@ func orphanedRecordsNote(p partitionKey, offset, records int64, h lastDelivery) 
 
 func (m *monitor) problemNotes() (all []live.Note) {
 	s := m.summarizeFleet()
-	if !s.Connected {
+	isOutage := m.topicOutage() != nil // it has a note of its own
+	if !s.Connected && !isOutage {
 		all = append(all, live.Note{
 			Kind: "topic_unreadable",
 			Text: "This page is not up to date: it is waiting for the audit topic",
@@ -312,6 +316,10 @@ func (m *monitor) problemNotes() (all []live.Note) {
 			Kind: "topic_skipped",
 			Text: "Silent proxies may not be noticed: " + s.runsErr.Error(),
 		})
+	}
+
+	if isOutage { // the events that end these deliveries may not have been read
+		s.orphans = nil
 	}
 
 	// A finding names a silent proxy at first. The alert about it lasts longer, and sends its reader to this page.

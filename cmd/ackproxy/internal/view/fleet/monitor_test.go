@@ -100,7 +100,7 @@ func TestSilentReplicaConcernsTheSelectedGroup(t *testing.T) {
 	}
 }
 
-// While the follower waits for a silent broker, and shortly after, a missing heartbeat says nothing about a proxy.
+// While the follower waits for a silent broker, and while the proxies return, a missing heartbeat says nothing about a proxy.
 func TestStalledFollowerBlamesNoProxy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newMonitor()
@@ -112,9 +112,9 @@ func TestStalledFollowerBlamesNoProxy(t *testing.T) {
 			t.Errorf("stalled follower: got %+v, want disconnected and no silent proxy", s)
 		}
 
-		for since := time.Duration(0); since < 2*audittopic.SilentAfter; since += time.Second {
+		for since := time.Duration(0); since < maxRecoveryTime+audittopic.SilentAfter; since += time.Second {
 			m.setTopicStatus(kafkalog.Status{Connected: true})
-			if s := m.summarizeFleet(); !s.Connected || (len(s.silent) > 0) != (since > audittopic.SilentAfter) {
+			if s := m.summarizeFleet(); !s.Connected || (len(s.silent) > 0) != (since > maxRecoveryTime) {
 				t.Errorf("%v later: %+v", since, s)
 			}
 			time.Sleep(time.Second)
@@ -129,6 +129,7 @@ func TestOnlyLocalUsersReadTheLog(t *testing.T) {
 		"/live":    403,
 		"/events":  403,
 		"/explain": 403,
+		"/search":  403,
 		"/metrics": 200,
 		"/livez":   200,
 	} {

@@ -23,6 +23,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/inspect/source/kafkalog"
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
 	"github.com/ackproxy/ackproxy/internal/kafka/kafkaclient"
+	"github.com/ackproxy/ackproxy/internal/util/english"
 )
 
 // pageBacklog is how many old records of each partition the page begins with.
@@ -63,9 +64,11 @@ func NewBrokersPage() *Page {
 		Brokers:    p.lag.Latest,
 		LagHistory: p.lag.History,
 		Notes:      p.lag.brokerErrorNotes,
+		Outage:     p.lag.brokersOutage,
+		HasNoLog:   true,
 		About: func() live.About {
 			return live.About{
-				Cluster:   "the brokers alone, without an audit topic" + p.groups.title,
+				Cluster:   "the brokers alone" + p.groups.title,
 				Version:   buildinfo.ReadVersion().Version,
 				Bootstrap: "HOST:PORT",
 			}
@@ -101,7 +104,8 @@ func NewPage(topic *kafkalog.Topic, warn source.Warn) *Page {
 			return Stories(ctx, topic, record, group, quiet)
 		},
 		About:        p.describeFleet,
-		Notes:        p.monitor.problemNotes,
+		Notes:        p.problemNotes,
+		Outage:       p.monitor.topicOutage,
 		OnEvent:      p.monitor.handleEvent,
 		Roster:       p.monitor.cachedRoster,
 		ProxyGone:    p.monitor.isProxyGone,
@@ -114,14 +118,26 @@ func NewPage(topic *kafkalog.Topic, warn source.Warn) *Page {
 	return p
 }
 
+// problemNotes also says if only the brokers that are asked for the lag do not respond.
+func (p *Page) problemNotes() []live.Note {
+	notes := p.monitor.problemNotes()
+	if outage := p.lag.brokersOutage(); outage != nil && p.monitor.topicOutage() == nil {
+		notes = append(notes, live.Note{
+			Kind:  "outage",
+			Text:  "The brokers are not responding to queries for the lag",
+			Since: outage.Since.UnixMilli(),
+		})
+	}
+	return notes
+}
+
 func (p *Page) describeFleet() live.About {
-	n := p.monitor.summarizeFleet().alive
-	noun := "proxies"
-	if n == 1 {
-		noun = "proxy"
+	cluster := p.topic.Name
+	if p.monitor.topicOutage() == nil {
+		cluster += ", " + english.Count(int(p.monitor.summarizeFleet().alive), "proxy")
 	}
 	return live.About{
-		Cluster:   fmt.Sprintf("%s, %d %s%s", p.topic.Name, n, noun, p.groups.title),
+		Cluster:   cluster + p.groups.title,
 		Version:   buildinfo.ReadVersion().Version,
 		Bootstrap: "PROXY:PORT",
 	}

@@ -27,6 +27,7 @@ func (m *monitor) handleIndexEntry(e audittopic.Entry, stored time.Time) {
 	if e.Kind == audittopic.KindHeartbeat {
 		m.skew = time.Until(stored)
 		m.hasSeenHeartbeat = true
+		m.recovery.countHeartbeat(m.runs.Find(e.Stream))
 	}
 	if m.hasSeenHeartbeat && !m.statusAt.IsZero() && time.Since(m.statusAt) < staleAfter {
 		m.proxies.skew = time.Until(stored)

@@ -26,6 +26,7 @@ func (m *model) applyToOffsets(
 		w.clearIfGroupWasReset(e, first)
 	}
 
+	m.updateFailedRecords(w, e, next, first, last)
 	for first <= last {
 		end, isEvicted := w.evicted.uniformRangeEnd(first, last)
 		w.updateRanges(first, end, func(old deliveryRange) delivery {
@@ -44,6 +45,7 @@ func (m *model) applyToOffsets(
 			}
 
 			d.holder = m.latestHolder(&d, actor)
+			m.addFailedRecords(w, e, deliveryRange{first: old.first, last: old.last, delivery: d})
 			return d
 		})
 		first = end + 1

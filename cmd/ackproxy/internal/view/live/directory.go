@@ -7,6 +7,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/internal/inspect/findings"
 	"github.com/ackproxy/ackproxy/internal/inspect/limitlog"
+	"github.com/ackproxy/ackproxy/internal/inspect/roster"
 	"github.com/ackproxy/ackproxy/internal/inspect/triage"
 )
 
@@ -23,14 +24,22 @@ type directoryRow struct {
 	State triage.State `json:"state"`
 	Limit string       `json:"limit,omitempty"` // the active limit, in a few words
 
+	Lag *int64 `json:"lag,omitempty"` // of the topics for which it is known
+	// Backlog is the result of the only check that needs no audit log.
+	Backlog findings.CheckResult `json:"backlog,omitempty"`
+
+	isExact bool // the search has its whole name
+
 	Solved bool `json:"solved,omitempty"` // only deliberate limits remain
 	Lost   bool `json:"lost,omitempty"`   // records were lost in the period, whatever the leading finding is
 	Paused bool `json:"paused,omitempty"`
 }
 
-// rank puts only an active pause before a loss, which needs an action even after it has ended.
+// rank puts only the searched group and an active pause before a loss, which needs an action even after it has ended.
 func (r directoryRow) rank() int {
 	switch {
+	case r.isExact:
+		return -1
 	case r.Paused:
 		return 0
 	case r.Lost:
@@ -45,8 +54,19 @@ func isActivePause(l *findings.FetchLimit) bool {
 
 // buildGroupDirectory returns the groups that a search finds: all of those in trouble, the selected one, and the first
 // of the others.
-func (m *model) buildGroupDirectory(s *overview, q *query) directoryView {
+func (m *model) buildGroupDirectory(s *overview, q *query, proxies *roster.Roster) directoryView {
 	found := m.searchGroups(s, strings.ToLower(q.filter))
+	for i := range proxies.Proxies {
+		if p := &proxies.Proxies[i]; q.findsProxy(p) {
+			for _, group := range p.Groups {
+				if _, isListed := found[group]; isListed {
+					found[group] = true
+				}
+			}
+		}
+	}
+
+	lags := lagsByGroup(m.analysis.latest)
 	v := directoryView{Total: len(found), Rows: []directoryRow{}}
 	calm := 0
 	limits := activeLimitLabelsByGroup(m.analysis.latest)
@@ -63,15 +83,18 @@ func (m *model) buildGroupDirectory(s *overview, q *query) directoryView {
 			calm++
 		}
 
-		if g.InTrouble() || g.Group == q.group || calm <= maxGroupRows {
+		if g.InTrouble() || g.Group == q.group || g.Group == q.filter || calm <= maxGroupRows {
 			pausesGroup := func(l findings.FetchLimit) bool { return l.Group == g.Group && isActivePause(&l) }
 			v.Rows = append(v.Rows, directoryRow{
-				Group:  g.Group,
-				State:  g.State,
-				Limit:  limits[g.Group],
-				Solved: g.IsSolved(m.analysis.latest),
-				Lost:   g.HasLoss(m.analysis.latest),
-				Paused: slices.ContainsFunc(m.analysis.latest.Limits, pausesGroup),
+				Group:   g.Group,
+				State:   g.State,
+				Limit:   limits[g.Group],
+				Lag:     lags[g.Group],
+				Backlog: g.Checks[findings.KeepsUp],
+				isExact: g.Group == q.filter,
+				Solved:  g.IsSolved(m.analysis.latest),
+				Lost:    g.HasLoss(m.analysis.latest),
+				Paused:  slices.ContainsFunc(m.analysis.latest.Limits, pausesGroup),
 			})
 		}
 	}
@@ -85,6 +108,21 @@ func (m *model) buildGroupDirectory(s *overview, q *query) directoryView {
 	}
 	slices.SortStableFunc(v.Rows, func(a, b directoryRow) int { return a.rank() - b.rank() })
 	return v
+}
+
+func lagsByGroup(r *findings.Report) map[string]*int64 {
+	lags := map[string]*int64{}
+	for i := range r.Topics {
+		t := &r.Topics[i]
+		switch {
+		case t.Lag == nil:
+		case lags[t.Group] == nil:
+			lags[t.Group] = new(*t.Lag)
+		default:
+			*lags[t.Group] += *t.Lag
+		}
+	}
+	return lags
 }
 
 // searchGroups says for each group whether a text in lower case finds it, or one of its topics, partitions or members.

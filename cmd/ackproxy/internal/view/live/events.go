@@ -48,6 +48,7 @@ func (l *Live) Routes(mux *http.ServeMux, anywhere bool) {
 	for path, handler := range map[string]http.HandlerFunc{
 		"GET /events":  l.limitConcurrentReaders(l.serveEvents),
 		"GET /explain": l.limitConcurrentReaders(l.serveExplain),
+		"GET /search":  l.limitConcurrentReaders(l.serveSearch),
 		"GET /live":    l.ServeHTTP,
 		"GET /":        Files().ServeHTTP,
 		"GET /status":  l.serveStatus,

@@ -64,6 +64,8 @@ func (l *Live) serveExplain(w http.ResponseWriter, r *http.Request) {
 	stories, err := l.findStories(r.Context(), record, r.FormValue("group"))
 	switch {
 	case errors.Is(err, render.ErrNothingKnown):
+		w.Header().Set(absenceHeader, l.explainAbsence(record, r.FormValue("group")))
+		w.Header().Set("Cache-Control", "no-store")
 		w.WriteHeader(http.StatusNoContent)
 	case err != nil:
 		http.Error(w, err.Error(), http.StatusInternalServerError)

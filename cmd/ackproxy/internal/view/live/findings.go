@@ -38,6 +38,8 @@ type analysis struct {
 	groups   []triage.Group        // the groups in latest, the most urgent first
 	troubled []triage.Group        // the groups with a finding
 	series   map[string]seriesView // timelines for latest, cached for the groups that were viewed
+	// the last report that was made without an outage
+	beforeOutage *findings.Report
 	// earlier events are a backlog, which reaches back further for some partitions than for others
 	startedAt        time.Time
 	brokersQueriedAt time.Time // time of the brokers' snapshot in latest
@@ -50,9 +52,10 @@ type analysis struct {
 
 func newAnalysis(sink string, panicLog *panics.Log) analysis {
 	return analysis{
-		analyzer:  findings.New(ledger.Options{Window: FindingsWindow, Sink: sink, Panics: panicLog}),
-		latest:    &findings.Report{},
-		startedAt: time.Now(),
+		analyzer:     findings.New(ledger.Options{Window: FindingsWindow, Sink: sink, Panics: panicLog}),
+		latest:       &findings.Report{},
+		beforeOutage: &findings.Report{},
+		startedAt:    time.Now(),
 	}
 }
 
@@ -88,7 +91,9 @@ func (f *feed) refreshFindings(cfg *Config) {
 // cachedReport returns the current report. The caller holds f.mu.
 func (f *feed) cachedReport(now time.Time, cfg *Config) *findings.Report {
 	a := &f.model.analysis
-	if now.Sub(a.computedAt) < max(findingsInterval, 10*a.computeTime) {
+	outage := cfg.currentOutage()
+	hasOutageBegun := outage != nil && a.latest == a.beforeOutage
+	if now.Sub(a.computedAt) < max(findingsInterval, 10*a.computeTime) && !hasOutageBegun {
 		return a.latest
 	}
 
@@ -115,8 +120,12 @@ func (f *feed) cachedReport(now time.Time, cfg *Config) *findings.Report {
 			"Check that they are the group's cluster, and that the user has Describe on the group."
 	}
 
+	if s := outside.Brokers; s != nil && s.Err != nil && len(s.Groups) == 0 {
+		outside.NotAsked = "Lag is unknown: " + s.Err.Error() + "."
+	}
+
 	// While events are missing, the present is where they end. Otherwise every lock would seem to have expired.
-	if f.secondsBehindLog(now) == 0 && (cfg.Connected == nil || cfg.Connected()) {
+	if f.secondsBehindLog(now) == 0 && outage == nil && (cfg.Connected == nil || cfg.Connected()) {
 		outside.Now = now
 	}
 
@@ -135,9 +144,15 @@ func (f *feed) cachedReport(now time.Time, cfg *Config) *findings.Report {
 
 	began := time.Now()
 	a.analyzer.UseSnapshot(outside, func(r *findings.Report) {
+		if outage == nil {
+			a.beforeOutage = r
+		} else {
+			withholdVerdicts(r, a.beforeOutage, outage)
+		}
 		a.latest = r
 		a.groups = triage.Groups(r)
 	})
+	a.raiseGroupsWithGrowingLag()
 	a.troubled = slices.DeleteFunc(slices.Clone(a.groups), func(g triage.Group) bool { return !g.InTrouble() })
 	a.series = map[string]seriesView{}
 
@@ -275,7 +290,7 @@ func (f *feed) unreadEventsWarning(now time.Time, cfg *Config) string {
 	}
 
 	switch behind := f.secondsBehindLog(now); {
-	case cfg.Connected != nil && !cfg.Connected():
+	case cfg.currentOutage() != nil, cfg.Connected != nil && !cfg.Connected():
 		return "This page is not up to date with the audit topic."
 	case behind > 0:
 		return fmt.Sprintf("This page is %d s behind the log. %s", behind, advice)

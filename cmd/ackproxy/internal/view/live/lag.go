@@ -21,6 +21,8 @@ const (
 
 	lagInterval    = 5 * time.Second
 	maxLagInterval = time.Minute
+	// lagQueryGrace is how much longer than usual a query may take before the snapshot before it is withdrawn.
+	lagQueryGrace = 10 * time.Second
 	// rateInterval is the time over which the difference of two snapshots gives the rates of a group.
 	rateInterval = 30 * time.Second
 )
@@ -31,19 +33,54 @@ type Lag struct {
 	recent    []*sharelag.Snapshot              // without their Earlier, oldest first
 	isPolling atomic.Bool                       // a snapshot will come
 	history   lagHistory
+	lastRound atomic.Pointer[lagRound]
 
 	// Markers belongs to the goroutine that queries the brokers.
 	Markers sharelag.MarkerCheck
 }
 
-// Latest returns the snapshot, or nil. It is safe for concurrent use.
-func (l *Lag) Latest() *sharelag.Snapshot { return l.latest.Load() }
+// lagRound is the result of a round of queries. It is never changed.
+type lagRound struct {
+	heardAt    time.Time // when the brokers last responded; zero if they never have
+	hasFailed  bool      // they did not respond in this round
+	validUntil time.Time // when the next round is overdue
+}
+
+var errLagOverdue = errors.New("the brokers have not responded in time")
+
+// Latest returns the snapshot, or nil. If the next snapshot is overdue, the result has only an error, because a query
+// can hang for minutes. It is safe for concurrent use.
+func (l *Lag) Latest() *sharelag.Snapshot {
+	if round := l.lastRound.Load(); round != nil && time.Now().After(round.validUntil) {
+		return &sharelag.Snapshot{At: round.validUntil, Err: errLagOverdue}
+	}
+	return l.latest.Load()
+}
+
+// EndRound records whether the brokers have responded to a round of queries, and the pause until the next round.
+func (l *Lag) EndRound(reached bool, took, pause time.Duration) {
+	round := lagRound{hasFailed: !reached, validUntil: time.Now().Add(pause + 2*took + lagQueryGrace)}
+	if reached {
+		round.heardAt = time.Now()
+	} else if before := l.lastRound.Load(); before != nil {
+		round.heardAt = before.heardAt
+	}
+	l.lastRound.Store(&round)
+}
+
+// SilentSince returns when the brokers last responded, if they no longer do. Otherwise it returns the zero time.
+func (l *Lag) SilentSince() time.Time {
+	if round := l.lastRound.Load(); round != nil && (round.hasFailed || time.Now().After(round.validUntil)) {
+		return round.heardAt
+	}
+	return time.Time{}
+}
 
 // QueryBrokers returns a new snapshot, with the history that the timeline needs.
 func (l *Lag) QueryBrokers(ctx context.Context, brokers *kgo.Client, groups []string) *sharelag.Snapshot {
 	snapshot := sharelag.TakeSnapshot(ctx, brokers, groups...)
 	snapshot.AddHistory(ctx, brokers, timeline.WindowBoundaries(snapshot.At, FindingsWindow),
-		cmp.Or(l.Latest(), snapshot).History)
+		cmp.Or(l.latest.Load(), snapshot).History)
 	l.Markers.Check(ctx, brokers, snapshot)
 	return snapshot
 }
@@ -111,6 +148,7 @@ func (l *Live) watchLag(ctx context.Context, lag *Lag) {
 		groups := l.cfg.Access.Groups()
 		if len(groups) == 0 {
 			lag.latest.Store(nil)
+			lag.lastRound.Store(nil)
 		}
 		if l.viewerCount() == 0 || len(groups) == 0 {
 			continue
@@ -129,6 +167,7 @@ func (l *Live) watchLag(ctx context.Context, lag *Lag) {
 			backOff = min(2*backOff, maxLagInterval)
 		}
 		pause = max(backOff, LagPollInterval(time.Since(began)))
+		lag.EndRound(snapshot.HasDescribedGroups(), time.Since(began), pause)
 	}
 }
 

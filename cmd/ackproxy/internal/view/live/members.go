@@ -221,11 +221,15 @@ func (o *overview) filterGroups(filter string, troubled ...triage.Group) groupsV
 
 // matchingMembers returns the members for a text in lower case: all if it is in the name of the group.
 func (g *groupView) matchingMembers(text string) []memberView {
-	if strings.Contains(strings.ToLower(g.Group), text) {
+	isNamed := func(v memberView) bool {
+		return text != "" && (strings.EqualFold(v.Client, text) || strings.EqualFold(v.Proxy, text))
+	}
+	namesMember := slices.ContainsFunc(g.List, isNamed)
+	if strings.EqualFold(g.Group, text) || (strings.Contains(strings.ToLower(g.Group), text) && !namesMember) {
 		return g.List
 	}
 	var members []memberView
-	for _, v := range g.List {
+	for _, v := range preferExact(g.List, isNamed) {
 		if searchMatchesMember(text, v.Client, v.Proxy, v.ID) {
 			members = append(members, v)
 		}

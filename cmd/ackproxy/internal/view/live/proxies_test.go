@@ -22,7 +22,7 @@ func TestDeliberatePauseIsNotMarked(t *testing.T) {
 	} {
 		all := roster.ForLocalProxy("a", "0.10.0", &proxystatus.Status{Paused: []proxystatus.Pause{c.pause}},
 			false, time.Now())
-		if got := buildProxiesView(all, "").Marked; got != c.marked {
+		if got := buildProxiesView(all, &query{}, false).Marked; got != c.marked {
 			t.Errorf("%+v: %d proxies are marked, want %d", c.pause, got, c.marked)
 		}
 		if got := all.Proxies[0].Concerns; len(got) != 1 || got[0] != roster.GroupsPaused {

@@ -22,6 +22,7 @@ type groupFacts struct {
 	highestCount int
 	streams      map[string]map[string]bool // by topic id
 	unanswered   coverage.Unanswered
+	failed       []failedRecord // the newest first
 }
 
 // getOrAddGroupFacts returns the facts of a group, and the streams that have served it with a topic.

@@ -130,7 +130,7 @@ func TestProxiesOfOtherGroupsShowOnlyIfTheyNeedALook(t *testing.T) {
 	}}
 
 	var names []string
-	for _, row := range buildProxiesView(all, "billing").Rows {
+	for _, row := range buildProxiesView(all, &query{group: "billing"}, false).Rows {
 		names = append(names, row.Cells[0].Text)
 	}
 

@@ -2,6 +2,7 @@ package live
 
 import (
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/findings"
@@ -68,6 +69,15 @@ func buildGroupSummary(r *findings.Report, group string, incomplete bool) summar
 		v.Incomplete = incomplete
 	}
 	return v
+}
+
+// dropAdviceAboutLogs is for a page without an audit log, which says once what a log would add.
+func (v *summaryView) dropAdviceAboutLogs() {
+	mentionsLog := func(sentence string) bool { return strings.Contains(sentence, "audit log") }
+	for question, reason := range v.Reasons {
+		sentences := slices.DeleteFunc(strings.SplitAfter(reason, ". "), mentionsLog)
+		v.Reasons[question] = strings.TrimSpace(strings.Join(sentences, ""))
+	}
 }
 
 // totalsStartTime returns from when a report has the totals of its topics. A full window evicts them only in steps.

@@ -30,6 +30,7 @@ type viewer struct {
 	feed              *feed
 	shown             []*partitionWindow
 	matchingWindows   int // number of windows that match the filter
+	groupWindows      int // number of windows of the selected group
 	totalWindows      int // number of windows when these were chosen
 	second            int64
 	sentWindowVersion int64                      // change counter of the open window when it was sent last
@@ -38,6 +39,7 @@ type viewer struct {
 
 type windowsView struct {
 	Total    int          `json:"total"`
+	InGroup  int          `json:"in_group"` // whatever the search finds
 	Matching int          `json:"matching"`
 	Late     int          `json:"late"`
 	Rows     []windowView `json:"rows"`
@@ -220,7 +222,7 @@ func (v *viewer) addPerSecondParts(parts map[string]any, m *model, now time.Time
 		v.selectWindows(m, now)
 	}
 
-	rows := windowsView{Total: m.windows.Len(), Matching: v.matchingWindows, Rows: []windowView{}}
+	rows := windowsView{Total: m.windows.Len(), InGroup: v.groupWindows, Matching: v.matchingWindows, Rows: []windowView{}}
 	for group, late := range s.expiringByGroup {
 		if !v.hidesGroup(group) {
 			rows.Late += late
@@ -237,7 +239,8 @@ func (v *viewer) addPerSecondParts(parts map[string]any, m *model, now time.Time
 	}
 
 	locks := slices.DeleteFunc(slices.Clone(s.locks), func(n Note) bool { return v.hidesGroup(n.Group) })
-	notes := slices.Concat(m.analysis.limitNotes(&v.query), m.analysis.injectedFaultNotes(&v.query),
+	outage := cfg.currentOutage()
+	notes := slices.Concat(outage.notes(), m.analysis.limitNotes(&v.query), m.analysis.injectedFaultNotes(&v.query),
 		m.analysis.findingNotes(&v.query, cfg.Target),
 		m.analysis.spoolNotes(&v.query), locks[:min(2, len(locks))], given, m.notes.pruneAndList(now),
 		m.lagErrorNotes(cfg), m.analysis.ruleNotes(&v.query))
@@ -261,7 +264,12 @@ func (v *viewer) addPerSecondParts(parts map[string]any, m *model, now time.Time
 	about := cfg.About()
 	about.Program = string(cfg.Target.Program)
 	about.LacksFile = cfg.Sink != "" && !slices.Contains(cfg.Target.Flags, "--rules")
+	about.HasNoLog = cfg.HasNoLog
+	_, about.UTCOffsetSeconds = now.Zone()
 	summary := buildGroupSummary(report, v.group, v.feed.unreadEventsWarning(now, cfg) != "")
+	if cfg.HasNoLog {
+		summary.dropAdviceAboutLogs()
+	}
 	summary.BeginsLate = summary.Since > 0 && m.analysis.missesWindowStart(report, now)
 
 	if summary.Lag != nil && !m.analysis.brokersQueriedAt.IsZero() {
@@ -277,9 +285,11 @@ func (v *viewer) addPerSecondParts(parts map[string]any, m *model, now time.Time
 		"triage":    append([]triage.Group{}, m.analysis.troubled...),
 		"attention": append([]Note{}, notes...),
 		"rates":     v.selectedGroupRates(m, now),
-		"proxies":   buildProxiesView(proxies, v.group),
+		"proxies":   buildProxiesView(proxies, &v.query, outage != nil),
 		"rules":     m.rulesView(&proxies, v.group),
-		"directory": m.buildGroupDirectory(s, &v.query),
+		"directory": m.buildGroupDirectory(s, &v.query, &proxies),
+		"failed":    m.failedViews(v.group),
+		"outage":    outage.view(),
 		"summary":   summary,
 	} {
 		if err := v.addPartIfChanged(parts, name, part); err != nil {
@@ -371,8 +381,13 @@ func (v *viewer) selectWindows(m *model, now time.Time) {
 
 	var all []scored
 	find := strings.ToLower(v.filter)
-	for _, w := range m.windows.Values() {
-		if !v.hidesGroup(w.group) && w.matchesSearch(find, m.storyScope(w)) {
+	inGroup := slices.DeleteFunc(m.windows.Values(), func(w *partitionWindow) bool { return v.hidesGroup(w.group) })
+	v.groupWindows = len(inGroup)
+	isNamed := func(w *partitionWindow) bool {
+		return v.filter == w.group || v.filter == w.topic || v.filter == w.partitionName()
+	}
+	for _, w := range preferExact(inGroup, isNamed) {
+		if w.matchesSearch(find, m.storyScope(w)) {
 			all = append(all, scored{w: w, score: w.sortScore(v.sort, now, m.analysis.isWindowBlocked(w))})
 		}
 	}

@@ -44,6 +44,7 @@ type partitionWindow struct {
 	scratch      []deliveryRange
 	size         int // events that the ranges retain
 	evicted      evictedOffsets
+	failedBelow  int64 // no record from this offset on is among the group's failed records
 	facts        *groupFacts
 	streams      map[string]bool // that have served the group with the topic
 	// when the first lock expires, at the time of the last overview; 0 if nothing is held

@@ -230,17 +230,22 @@ function drawTargets(svg, { x, top, bottom }, { starts, step }) {
 /** @type {(...lists: (Values | undefined)[]) => number} */
 const largest = (...lists) => Math.max(0, ...lists.flat().map(n => n ?? 0));
 
+/** @type {() => boolean} The brokers alone do not know what members did. */
+const showsOutcomes = () => !document.body.classList.contains('no-log');
+
 /** @returns {void} */
 function draw() {
   const work = /** @type {Element} */ ($('work-chart')), lag = /** @type {Element} */ ($('lag-chart')), of = data;
-  const version = JSON.stringify([of, work.clientWidth, work.clientHeight]);
+  const version = JSON.stringify([of, work.clientWidth, lag.clientWidth, lag.clientHeight]);
   if (!of || version === drawn) return;
   drawn = version;
   const bands = (of.bands ?? []).filter(band => (band.to ?? of.until) > of.starts[0]), lanes = lanesOf(bands);
-  const frame = drawFrame(work, { ...of, bands }, largest(...OUTCOMES.map(name => of[name])), lanes.length);
-  drawBands(work, frame, lanes, of.until);
-  drawBars(work, frame, of);
-  drawTargets(work, frame, of);
+  if (showsOutcomes()) {
+    const frame = drawFrame(work, { ...of, bands }, largest(...OUTCOMES.map(name => of[name])), lanes.length);
+    drawBands(work, frame, lanes, of.until);
+    drawBars(work, frame, of);
+    drawTargets(work, frame, of);
+  }
   const sampled = (of.lag_lines ?? []).flat().map(sample => sample.lag);
   const beside = drawFrame(lag, { ...of, bands }, largest(of.waiting, of.lag_now, sampled), lanes.length);
   drawLag(lag, beside, of);
@@ -259,7 +264,7 @@ function describe(of, column) {
   const row = (/** @type {string} */ name, /** @type {number | null | undefined} */ n) => n == null ? [] : [h('p', h('span', name), ' ', h('b', number(n)))];
   return [
     h('p.quiet', `${clock(start)} to ${clock(end)}`),
-    ...OUTCOMES.flatMap(name => row(name === 'expired' ? 'lock expired' : name, of[name]?.[column] ?? 0)),
+    ...(showsOutcomes() ? OUTCOMES : []).flatMap(name => row(name === 'expired' ? 'lock expired' : name, of[name]?.[column] ?? 0)),
     ...row('lag (estimated minimum)', of.waiting?.[column]),
     ...row('lag', of.lag_lines?.flat().findLast(({ at }) => start <= at && at < start + of.step)?.lag),
     ...row('lag now', of.lag_now?.[column]),

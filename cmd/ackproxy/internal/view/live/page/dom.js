@@ -29,7 +29,17 @@ export function repeat(parent, template, items, update) {
 export const number = n => n.toLocaleString('en');
 export const plural = (n, one, many = one + 's') => `${number(n)} ${n === 1 ? one : many}`;
 export const seconds = ms => `${Math.max(0, Math.round(ms / 1000))}\u00a0s`;
-export const clock = ms => new Date(ms).toLocaleTimeString('en-GB');
+let utcOffsetMs = 0;
+const inZone = ms => new Date(Number(ms) + utcOffsetMs).toJSON() ?? '';
+export const clock = ms => inZone(ms).slice(11, 19);
+export const day = ms => inZone(ms).slice(0, 10);
+
+/** Makes all times use the server's zone, which its sentences have, too. Returns the name of the zone. */
+export function useZone(offsetSeconds) {
+  utcOffsetMs = offsetSeconds * 1000;
+  return offsetSeconds ? `UTC${offsetSeconds < 0 ? '−' : '+'}${new Date(Math.abs(utcOffsetMs)).toJSON().slice(11, 16)}` : 'UTC';
+}
+
 export function ago(ms) { return ms < 60_000 ? seconds(ms) : ms < 3_600_000 ? `${Math.floor(ms / 60_000)}\u00a0min` : `${Math.floor(ms / 3_600_000)}\u00a0h`; }
 
 /**

@@ -16,7 +16,8 @@ import { short } from './names.js';
  * @property {{ kind: string, ongoing: boolean }} [underlying]
  * @property {{ accepted: number[], failed: number[] }} timeline
  */
-/** @typedef {{ group: string, state: string, limit?: string, solved?: boolean, lost?: boolean, paused?: boolean }} Row */
+/** @typedef {{ group: string, state: string, limit?: string, solved?: boolean, lost?: boolean, paused?: boolean, lag?: number, backlog?: string }} Row */
+/** @typedef {{ staleSince: number, hasNoLog: boolean }} Source `staleSince` is 0 while the states are current. */
 /** @typedef {{ total: number, matching: number, rows: Row[] }} Directory */
 
 /**
@@ -52,7 +53,7 @@ const BROKER_TROUBLES = {
 const wordsFor = kind => TROUBLES[kind] ?? kind.replaceAll('_', ' ');
 
 /** @type {(finding: { kind: string, cause_code?: string }) => string} */
-const describe = ({ kind, cause_code = '' }) => (kind === 'broker' && BROKER_TROUBLES[cause_code]) || wordsFor(kind);
+const describe = ({ kind, cause_code = '' }) => (kind === 'broker' && BROKER_TROUBLES[cause_code]) || (cause_code === 'no_members' && 'records waiting, no members') || wordsFor(kind);
 
 /**
  * Returns the trouble of a group in a few words, and its kind. Beside a limit, that is the trouble behind it.
@@ -70,14 +71,31 @@ function stateOf({ state, limit, solved }, trouble) {
 }
 
 /**
+ * Returns the words of stateOf, as far as the source of the page can vouch for them.
+ * @param {Row} row
+ * @param {Trouble | undefined} trouble
+ * @param {Source} source
+ * @returns {[string, string?]}
+ */
+function currentStateOf(row, trouble, { staleSince, hasNoLog }) {
+  if (!trouble && staleSince) return [`unknown since ${clock(staleSince)}`];
+  if (!trouble && hasNoLog) return [row.backlog === 'ok' ? 'keeping up' : ''];
+  if (row.state === 'steady' && trouble?.cause_code === 'no_members') return ['no members, and the lag is not growing', trouble.kind];
+  return stateOf(row, trouble);
+}
+
+/**
  * Shows a group in the list.
  * @param {HTMLElement} node
  * @param {Row} row
  * @param {Trouble | undefined} trouble
+ * @param {Source} source
  * @returns {void}
  */
-function showGroup(node, row, trouble) {
-  const { group, state, limit = '' } = row, [words, kind] = stateOf(row, trouble);
+function showGroup(node, row, trouble, source) {
+  const { group, state, limit = '' } = row, [words, kind] = currentStateOf(row, trouble, source);
+  const lag = row.lag === undefined ? 'lag not known' : `lag ${number(row.lag)}`;
+  fill(node, { lag: source.hasNoLog ? lag : '' });
   const loss = row.lost ? TROUBLES.lost : '';
   const saysLoss = row.lost && kind === 'lost';
   fill(node, { name: short(group, 9.5), pause: row.paused ? limit : '', loss, limit: row.paused ? '' : limit, state: saysLoss ? '' : words });
@@ -109,14 +127,15 @@ function inShownOrder(rows, list) {
  * @param {Directory} directory
  * @param {Trouble[]} troubled
  * @param {string} selected
+ * @param {Source} source
  * @returns {void}
  */
-export function showGroups({ total, matching, rows }, troubled, selected) {
+export function showGroups({ total, matching, rows }, troubled, selected, source = { staleSince: 0, hasNoLog: false }) {
   const list = /** @type {HTMLElement} */ ($('groups'));
   const troubles = new Map(troubled.map(one => [one.group, one]));
   const ordered = list.matches(':hover, :has(:focus-visible)') ? inShownOrder(rows, list) : rows;
   repeat(list, 't-group', ordered, (/** @type {HTMLElement} */ node, /** @type {Row} */ row) => {
-    showGroup(node, row, troubles.get(row.group));
+    showGroup(node, row, troubles.get(row.group), source);
     node.querySelector('button')?.setAttribute('aria-current', String(row.group === selected));
   });
   fill($('groups-title'), { total: troubled.length ? `${number(troubled.length)} of ${number(total)} with findings` : number(total) });

@@ -1,5 +1,6 @@
 // The page: it keeps the selection, asks the server for data, and draws. A message of the server has the parts that changed.
-import { $, ago, clock, copy, fill, h, number, plural, repeat } from './dom.js';
+import { $, copy, fill, h, number, plural, repeat, useZone } from './dom.js';
+import { addressOf, formatPlace, parsePlace, readAddress, writeAddress } from './address.js';
 import { short } from './names.js';
 import { Grid, KEYS, colours, delivered, describe, key } from './window.js';
 import { Story } from './story.js';
@@ -10,92 +11,115 @@ import { showRules } from './rules.js';
 import { showSeries } from './series.js';
 import { showMembers } from './members.js';
 import { showProxies } from './proxies.js';
+import { showFailed } from './failed.js';
+import { showFound, showResult } from './found.js';
+import { showStatus, unheardSince } from './stale.js';
 import * as panels from './panels.js';
 import { server } from './server.js';
 
 const state = {}, query = { open: '', sort: 'need', filter: '', group: '', page: 0, size: innerHeight > 1100 ? 25 : 12 };
 const grid = new Grid($('grid')), story = new Story($('story'));
 const still = matchMedia('(prefers-reduced-motion: reduce)');
-let chosen = null, picked = false, wanted = null, told, skew = 0, frozen = false, second;
-let retellAt = 0;   // a story that took the server long is asked for again less often
-let seeking = false;   // the user has submitted a search, which may lead to another group
+let place = null;      // the partition or the record that the user has chosen; without it, the page chooses
+let chosen = null, told, skew = 0, second;
+let connection = 'connecting';
+let retellAt = 0;      // a story that took the server long is asked for again less often
+let searches = 0;      // only the latest search counts, and only while the user has chosen nothing else
+let lastSearch;        // its result, for the choice among several groups
+let sought = '';       // the selector of the row to which a search leads, once the server has sent it
+let repeatedStep = ''; // typing, or moving through the grid, makes only one entry in the browser's history
 let selectAt = 0;      // the first selection waits until then, because a part of the log can make the wrong group look most urgent
 const CATCH_UP_MS = 3000;
-const now = () => frozen || document.body.dataset.link === 'lost' ? state.time : Date.now() + skew;   // the time stops with the page
+const now = () => connection === 'live' ? state.outage?.since ?? Date.now() + skew : state.time;   // the time stops with the data
+const view = () => ({ group: query.group, search: query.filter, place });
+const isPicked = () => place !== null && place.offset !== null;
 
-const source = server(receive, connection);
+const source = server(receive, () => connect('lost'));
 
-function receive(message) {
+function receive(message, isFirst) {
   skew = message.time - Date.now();
-  if (frozen) return;
+  if (isFirst) forgetStream(message);
   Object.assign(state, message);
-  if ('behind' in message) connection('live');
-  if (message.proxy) $('cluster').textContent = message.proxy.cluster + (message.proxy.brokers ? `, ${plural(message.proxy.brokers, 'broker')}` : '');
+  if (message.proxy) {
+    $('cluster').textContent = message.proxy.cluster + (message.proxy.brokers ? `, ${plural(message.proxy.brokers, 'broker')}` : '');
+    $('zone').textContent = `Times in ${useZone(message.proxy.utc_offset_s)}`;
+    document.body.classList.toggle('no-log', Boolean(message.proxy.no_log));
+  }
+  connection = 'live';
+  showStatus(connection, state);
   story.program = state.proxy.program ?? 'ackproxy';
-  const ready = !state.attention.some(note => note.kind === 'not_ready');
+  const ready = !state.attention.some(note => panels.OUTAGES.includes(note.kind));
   blank(ready && !state.directory.total && !query.group);
-  const group = groupToSelect(message);
-  if (group) return select(group);
+  if (!query.group && selectFirstGroup()) return;
+  if (query.group && !query.open && state.windows.rows.length) {
+    query.open = state.windows.rows[0].id;
+    return subscribe();
+  }
   document.body.classList.toggle('no-group', !query.group);
-  document.body.classList.toggle('no-records', !query.group || !state.windows.matching && !query.open);
-  if (query.group && message.windows?.rows.length && (wanted !== null || !query.open)) return open({ ...message.windows.rows[0], offset: wanted });
+  document.body.classList.toggle('no-records', !query.group || !state.windows.in_group);
+  document.body.classList.toggle('no-window', !state.open);
+  document.body.classList.toggle('no-story', !query.group || !state.open && !isPicked());
   const read = second !== (second = Math.floor(message.time / 1000));   // text changes once a second
   if (read) showPanels();
-  if (read) foldAll();
   if (read || !still.matches) draw(read);
+  if (isFirst) revealSought();
 }
 
-/**
- * Returns the group to select, if any. The page selects by itself only once, so that it never changes the subject under its reader.
- * @param {{ directory?: object }} message
- * @returns {string | undefined}
- */
-function groupToSelect(message) {
-  const { rows } = state.directory;
-  if (!query.group) {
-    if (state.behind) selectAt ||= Date.now() + CATCH_UP_MS;
-    return Date.now() < selectAt ? undefined : rows[0]?.group;
+/** Drops what earlier streams have sent, because the server may have restarted. */
+function forgetStream(first) {
+  if (connection === 'lost') {
+    told = null;
+    story.clear();
+    if (!isPicked()) chosen = null;
   }
-  if (!seeking || !message.directory) return undefined;
-  seeking = false;
-  return rows.some(row => row.group === query.group) ? undefined : rows[0]?.group;
+  state.open = null;
+  second = undefined;
+  if (!first.open && !place) query.open = '';
+}
+
+/** Selects the most urgent group. The page does so only once, so that it never changes the subject under its reader. */
+function selectFirstGroup() {
+  if (state.behind) selectAt ||= Date.now() + CATCH_UP_MS;
+  const first = state.directory.rows[0];
+  if (!first || Date.now() < selectAt) return false;
+  show({ ...view(), group: first.group });
+  writeAddress(view(), true);
+  return true;
 }
 
 /** @returns {void} */
 function showPanels() {
-  showGroups(state.directory, state.triage, query.group);
-  showProxies(state.proxies);
-  if (!query.group && state.directory.total) return;   // the parts are still about all groups
-  const otherGroups = state.triage.filter(one => one.state === 'ongoing' && one.group !== query.group).length;
-  panels.notes(state.attention, now(), otherGroups, state.proxy, state.summary);
-  showSummary(state.summary, state.groups);
-  showRules(state.rules, state.attention, state.proxy);
-  showSeries(state.series);
-  panels.rates(state.rates);
-  showMembers(state.groups, state.attention, query.filter, $('member-sort').value);
-  panels.windows(state.windows, now(), query);
-}
-
-/** Opens a window and selects the requested record, or else the one that has been held longest. */
-function open({ id, group, topic, partition, offset = null }) {
-  query.open = id ?? `${group}/${topic}/${partition}`;
-  chosen = offset;
-  picked = offset !== null;
-  wanted = state.open = null;
-  second = undefined;
-  freeze(false);
+  const staleSince = unheardSince(connection, state), hasNoLog = Boolean(state.proxy.no_log);
+  showGroups(state.directory, state.triage, query.group, { staleSince: staleSince || (state.outage.since ?? 0), hasNoLog });
+  showProxies(state.proxies, staleSince);
+  if (query.group || !state.directory.total) {   // otherwise the parts are still about all groups
+    const summary = { ...state.summary, staleSince, hasNoLog };
+    const otherGroups = state.triage.filter(one => one.state === 'ongoing' && one.group !== query.group).length;
+    panels.notes(state.attention, now(), otherGroups, state.proxy, summary);
+    showSummary(summary, state.groups);
+    showRules(state.rules, state.attention, state.proxy);
+    showSeries(state.series);
+    panels.rates(state.rates);
+    showMembers(state.groups, state.attention, query.filter, $('member-sort').value);
+    panels.windows(state.windows, now(), query);
+    showFailed(state.failed, now(), place ? formatPlace(place) : '');
+  }
+  foldAll();
 }
 
 /** Draws the open window. Its text also changes when the user points at a record or selects one. */
 function draw(read = true) {
   const w = state.open;
-  if (!w) return;
-  if (!picked && chosen < grid.first(w) && !$('record').matches(':hover, :focus-within')) chosen = null;   // scrolled out of sight, and the user had not selected it
-  chosen ??= w.runs.filter(r => r[2] === 'acquired').sort((a, b) => delivered(a, w.lock_ms) - delivered(b, w.lock_ms) || b[3] - a[3])[0]?.[0] ?? w.end;
-  grid.draw(w, now(), chosen);
-  const story = `${w.id}/${chosen} ${grid.run(chosen)?.slice(2, 5)}`;   // not the end of the lock: a member can renew it many times a second
-  if (story !== told) { told = story; tell(w); }
-  if (read) words(w);
+  if (w) {
+    if (!isPicked() && chosen < grid.first(w) && !$('record').matches(':hover, :focus-within')) chosen = null;   // scrolled out of sight, and the user had not selected it
+    chosen ??= w.runs.filter(r => r[2] === 'acquired').sort((a, b) => delivered(a, w.lock_ms) - delivered(b, w.lock_ms) || b[3] - a[3])[0]?.[0] ?? w.end;
+    grid.draw(w, now(), chosen);
+    if (read) words(w);
+  }
+  if (!state.proxy || !query.group || !w && !isPicked()) return;
+  const { topic, partition } = w ?? place;   // a record can have a story although the page has no window for it
+  const version = `${query.group}/${topic}/${partition}/${chosen} ${w && grid.run(chosen)?.slice(2, 5)}`;   // not the end of the lock: a member can renew it many times a second
+  if (version !== told) { told = version; tell({ group: query.group, topic, partition, offset: chosen }); }
 }
 
 function words(w) {
@@ -136,49 +160,115 @@ function legend(w) {
   });
 }
 
-async function tell({ group, topic, partition }) {
+async function tell(record) {
   const badge = n => { const canvas = h('canvas.key'); requestAnimationFrame(() => key(canvas, [0, 0, 'acquired', 1, n, 0])); return canvas; };
-  const record = { group, topic, partition, offset: chosen };
-  const asked = Date.now();
+  const asked = Date.now(), { open } = query;
   retellAt = Infinity;
-  const answer = await source.explain(record);
+  const answer = state.proxy.no_log ? { absence: 'no_log' } : await source.explain(record);
   retellAt = Date.now() + 10 * (Date.now() - asked);
-  if (chosen !== record.offset || query.group !== group) return;
+  if (chosen !== record.offset || query.group !== record.group || query.open !== open) return;
   story.show(answer, record, badge);
   story.tick(now(), grid.run(chosen)?.[5]);
 }
 
-function choose(offset) {
-  if (offset === undefined) return;
+/** Selects a record of the open window. */
+function choose(offset, step) {
+  if (offset === undefined || !state.open) return;
   chosen = offset;
-  picked = true;
+  place = { topic: state.open.topic, partition: state.open.partition, offset };
+  remember(step);
   draw();
+}
+
+/** Makes all panels show a view. */
+function show(next) {
+  const isSameGroup = next.group === query.group, keepsWindow = isSameGroup && !next.place && !place;
+  const open = next.place && next.group ? `${next.group}/${next.place.topic}/${next.place.partition}` : keepsWindow ? query.open : '';
+  if (!isSameGroup) foldAnew();
+  if (!isSameGroup || open !== query.open || next.place?.offset !== place?.offset) {
+    chosen = next.place?.offset ?? null;
+    told = null;
+    story.clear();
+  }
+  if (open !== query.open) state.open = null;
+  place = next.place;
+  if ($('filter').value.trim() !== next.search) $('filter').value = next.search;
+  look({ group: next.group, filter: next.search, open });
+}
+
+/** Shows what the user has chosen, and puts it into the address. */
+function go(changes, step) {
+  show({ ...view(), ...changes });
+  remember(step);
+}
+
+function remember(step = '') {
+  writeAddress(view(), step !== '' && step === repeatedStep);
+  repeatedStep = step;
+  endSearch();
+}
+
+function endSearch() {
+  searches++;
+  sought = '';
+  showFound('');
+}
+
+/** Opens a partition and selects the requested record, or else the one that has been held longest. */
+function open({ group = query.group, topic, partition, offset = null }) {
+  go({ group: group || query.group, place: { topic, partition, offset } });
 }
 
 function look(changes) {
   Object.assign(query, { page: 0 }, changes);
-  second = undefined;
-  freeze(false);
+  subscribe();
 }
 
-/** Searches for a text, or ends the search for it. */
-function toggleFilter(text) {
-  const filter = query.filter === text ? '' : text;
-  $('filter').value = filter;
-  look({ filter });
+/** Asks for the data of the current view. After a break, what the page has is not current until that has come. */
+function subscribe() {
+  $('freeze').classList.remove('on');
+  $('freeze').textContent = 'Freeze display';
+  if (connection === 'frozen') connect('connecting');
+  source.watch(query);
 }
 
-/**
- * Makes all panels show a group. The search stays, because it may have led there.
- * @param {string} group
- * @returns {void}
- */
-function select(group) {
-  if (group === query.group) return;
-  state.open = told = null;
-  story.clear();
-  foldAnew();
-  look({ group, open: '' });
+const ROWS = { record: '#record', member: '#member-rows tr', proxy: '#proxies tbody.found' };
+
+/** Leads to the thing that the search field names, in the selected group if that has it. */
+async function search() {
+  const text = $('filter').value.trim(), record = parsePlace(text), isRecord = record !== null && record.offset !== null;
+  if (!text) return;
+  endSearch();
+  const number = searches;
+  showFound('Searching…');
+  const result = await source.search(isRecord ? { record: formatPlace(record) } : { name: text });
+  if (number !== searches) return;
+
+  const { kind, groups = [] } = result;
+  const group = groups.includes(query.group) ? query.group : groups[0] ?? query.group;
+  const next = { group, search: isRecord ? '' : text, place: isRecord || kind === 'topic' ? record : null };
+  if (groups.length || kind === 'proxy') {
+    go(next, 'typing');
+    repeatedStep = '';
+    sought = ROWS[kind] ?? '';
+  }
+  lastSearch = { result, view: next };
+  showResult(result, next);
+}
+
+/** Shows the view in the address. If that names a record and no group, a search finds the group. */
+function showAddress() {
+  const next = readAddress();
+  if (next.group || !next.place) return show(next);
+  show({ group: '', search: formatPlace(next.place), place: null });
+  repeatedStep = 'typing';
+  search();
+}
+
+function revealSought() {
+  const row = sought && document.querySelector(sought);
+  if (row && $('found').querySelector('a') === null) row.scrollIntoView({ block: sought === ROWS.record ? 'start' : 'center' });   // a choice of groups must stay in sight
+  sought = '';
 }
 
 const LESSON = [
@@ -195,24 +285,26 @@ function blank(on) {
   $('blank').hidden = !on;
   if ($('blank').contains($('proxies')) !== on) $(on ? 'lesson' : 'members').after($('proxies'));   // idle proxies have a status, too
   if (!on) return;
+  fill($('blank'), { title: state.proxy.no_log ? 'The brokers list no share group' : 'No records yet' });
   fill($('blank'), { command: `kafka-console-share-consumer.sh --bootstrap-server ${state.proxy.bootstrap} \\\n  --topic orders --group ackproxy-trial` });
   repeat($('lesson'), 't-key', LESSON, (node, [run, name]) => { fill(node, { name }); key(node.firstElementChild, run); });
 }
 
-function connection(to) {
-  if (to === 'live' && state.behind) to = 'behind';
-  document.body.dataset.link = to;
-  $('link').textContent = { live: 'Live', frozen: `Frozen at ${clock(now())}`, behind: `Behind by ${ago(state.behind * 1000)}`, lost: `Connection lost at ${clock(now())}. Trying again.` }[to];
+/** Shows that no messages come, and marks what the page has as not current. */
+function connect(to) {
+  if (connection === to) return;
+  connection = to;
+  showStatus(connection, state);
+  if (state.directory && state.summary.group === query.group) showPanels();
 }
 
 /** Stops or continues the updates of the page. A new subscription receives everything once. */
-function freeze(on) {
-  frozen = on;
-  $('freeze').classList.toggle('on', on);
-  $('freeze').textContent = on ? 'Unfreeze display' : 'Freeze display';
-  if (!on) return source.watch(query);
+function toggleFreeze() {
+  if (connection === 'frozen') return subscribe();
   source.close();
-  connection('frozen');
+  $('freeze').classList.add('on');
+  $('freeze').textContent = 'Unfreeze display';
+  connect('frozen');
 }
 
 const at = event => { const box = $('grid').getBoundingClientRect(); return grid.window && grid.at(event.clientX - box.x, event.clientY - box.y); };
@@ -229,7 +321,7 @@ $('grid').addEventListener('keydown', event => {
   }[event.key];
   if (to === undefined) return;
   event.preventDefault();
-  choose(Math.min(end, Math.max(runs[0][0], to)));
+  choose(Math.min(end, Math.max(runs[0][0], to)), 'moving');
 });
 
 /** Calls `act` with the item of the clicked row, note or button. */
@@ -243,35 +335,56 @@ clicks('notes', (note, target) => {
   open(panels.placeOf(note));
   $('window').scrollIntoView();
 });
-clicks('groups', ({ group }) => select(group));
-clicks('member-rows', ({ member_id }) => toggleFilter(member_id));
+clicks('failed-rows', record => {
+  open(record);
+  if (!matchMedia('(min-width: 1181px)').matches) sought = ROWS.record;   // on a wide screen, the history is beside the list
+});
+clicks('groups', ({ group }) => { if (group !== query.group) go({ group, place: null }); });   // the search stays, because it may have led there
+clicks('member-rows', ({ member_id }) => go({ search: query.filter === member_id ? '' : member_id }));
+$('found').addEventListener('click', event => {
+  const group = event.target.item;
+  if (group === undefined || event.ctrlKey || event.metaKey || event.shiftKey) return;
+  event.preventDefault();
+  go({ ...lastSearch.view, group });
+  sought = ROWS[lastSearch.result.kind] ?? '';
+});
 $('member-sort').addEventListener('change', () => showMembers(state.groups, state.attention, query.filter, $('member-sort').value));
 $('blocker').addEventListener('click', event => { if (event.target.matches('button')) choose(state.open.start); });
-$('filter').addEventListener('input', () => look({ filter: $('filter').value.trim() }));
+$('filter').addEventListener('input', () => go({ search: $('filter').value.trim() }, 'typing'));
 $('find').addEventListener('submit', event => {
   event.preventDefault();
-  const [, window, offset] = $('filter').value.replaceAll(',', '').replace(/-(\d+)@/, '/$1/').match(/^\s*(\S+\/\d+)\/(\d+)\s*$/) ?? [];
-  if (window) {
-    wanted = +offset;
-    $('filter').value = window;
-    $('window').scrollIntoView();
-  }
-  seeking = true;
-  look({ filter: $('filter').value.trim() });
+  search();
+});
+addEventListener('popstate', () => {
+  if (addressOf(readAddress()) === addressOf(view())) return;   // a link within the page
+  repeatedStep = '';
+  endSearch();
+  showAddress();
 });
 $('sort').addEventListener('change', () => look({ sort: $('sort').value }));
 $('newer').addEventListener('click', () => look({ page: query.page - 1 }));
 $('older').addEventListener('click', () => look({ page: query.page + 1 }));
-$('freeze').addEventListener('click', () => freeze(!frozen));
+$('freeze').addEventListener('click', toggleFreeze);
 document.addEventListener('keydown', event => { if (event.key === '/' && event.target !== $('filter')) { event.preventDefault(); $('filter').focus(); } });
-document.addEventListener('visibilitychange', () => { if (document.hidden) source.close(); else if (!frozen) source.watch(query); });
-const redraw = () => { colours(); draw(); };
+document.addEventListener('visibilitychange', () => {
+  if (connection === 'frozen') return;
+  if (!document.hidden) return subscribe();
+  source.close();
+  connect('connecting');
+});
+function redraw() {
+  colours();
+  draw();
+  if (state.windows && query.group) panels.windows(state.windows, now(), query);
+}
 matchMedia('(prefers-color-scheme: dark)').addEventListener('change', redraw);
-addEventListener('resize', redraw);
+new ResizeObserver(() => requestAnimationFrame(redraw)).observe($('list'));   // by the next frame, the canvases know their new sizes
 setInterval(() => {                                          // sort again, unless the user is in the list
+  if (connection !== 'live' || source.isWaiting) return;
   if (Date.now() > retellAt) told = null;                    // a late acknowledgement may have been added to the story
-  if (!frozen && !document.hidden && !$('list').matches(':hover, :focus-within')) source.watch(query);
+  if (!$('list').matches(':hover, :focus-within')) source.watch(query);
 }, 10_000);
 
 colours();
-look({});
+showAddress();
+if (isPicked()) sought = ROWS.record;

@@ -45,10 +45,15 @@ function mergeAnomalies(all) {
   return merged;
 }
 
+/** The kinds that say that the source of the page's facts is gone. */
+export const OUTAGES = ['outage', 'not_ready', 'topic_unreadable', 'brokers_unreadable'];
+
 const LOSSES = ['lost', 'payload_missing', 'dead_letters_refused'];
 
-/** Orders the problems: an active pause, losses, other urgent problems, the rest, and what has ended. */
+/** Orders the problems: an outage, an active pause, losses, other urgent problems, the rest, and what has ended. */
 function rank(note, all, now) {
+  if (OUTAGES.includes(note.kind)) return -2;
+  if (note.kind === 'broker' && !hasEnded(note)) return -1;
   if (note.kind === 'limited' && all.some(other => other.pauses && other.limit_id === note.limit_id)) return 0;
   if (LOSSES.includes(note.kind)) return hasEnded(note) ? 1 : 1.5;
   if (hasEnded(note)) return 4;
@@ -68,8 +73,8 @@ export function notes(all, now, otherGroups, proxy, summary) {
   const items = mergeAnomalies(all).filter(item => !belongsToRules(item, all)).sort((a, b) => rank(a, all, now) - rank(b, all, now));
   const urgent = items.filter(item => sentence(item, now)[0]).length + otherGroups;
   fill($('urgent'), { urgent: urgent ? `${plural(urgent, 'urgent problem')}` : '' });
-  document.title = urgent ? `(${urgent}) ackproxy` : 'ackproxy';
-  $('attention-title').textContent = items.length ? 'Needs attention' : titleWithoutNotes(summary, now);
+  document.title = summary.staleSince ? '(not current) ackproxy' : urgent ? `(${urgent}) ackproxy` : 'ackproxy';
+  $('attention-title').textContent = items.length ? (summary.staleSince ? `Needed attention at ${clock(summary.staleSince)}` : 'Needs attention') : titleWithoutNotes(summary, now);
   say($('not-covered'), notCovered(summary, items.length > 0, proxy?.program));
   say($('injected'), items.filter(item => item.kind === 'faults_injected').map(item => item.text).join(' '));
   const listed = items.filter(item => item.kind !== 'faults_injected');
@@ -80,14 +85,14 @@ export function notes(all, now, otherGroups, proxy, summary) {
     const [bad, text] = sentence(item, now);
     node.classList.toggle('bad', bad);
     const repeatsCommand = item.command && items.find(other => other.command === item.command) !== item;
-    showNote(node, repeatsCommand ? { ...item, command: undefined } : item, text, timeOf(item, now), proxy);
+    showNote(node, repeatsCommand ? { ...item, command: undefined } : item, text, timeOf(item), proxy);
   });
 }
 
-function timeOf(note, now) {
+function timeOf(note) {
   if (note.basis && note.until) return `${note.end_unknown ? 'last reported' : 'ended'} ${clock(note.until)}`;
   if (note.since) return `since ${clock(note.since)}`;
-  return note.time ? `${ago(now - note.time)} ago` : '';
+  return note.time ? `last at ${clock(note.time)}` : '';
 }
 
 const INFERRED = 'This finding is inferred: the audit log suggests it, but does not prove it.';

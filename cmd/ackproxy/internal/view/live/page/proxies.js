@@ -1,11 +1,11 @@
 // The table of proxies. The server writes its texts, which are those of "ackproxy status".
-import { $, fill, h, plural } from './dom.js';
+import { $, clock, fill, h, plural } from './dom.js';
 import { say } from './prose.js';
 
 /**
  * @typedef {{ text: string, marked?: boolean }} Cell
  * @typedef {{ cells: Cell[], remarks?: string[] }} Row
- * @typedef {{ columns: string[], rows: Row[], scope: string[], marked: number }} Proxies
+ * @typedef {{ columns: string[], rows: Row[], scope: string[], marked: number, found: number }} Proxies
  */
 
 /**
@@ -44,11 +44,25 @@ function showProxy(body, { cells, remarks = [] }, columns) {
 }
 
 /**
+ * Returns a row whose state and age say that they are from an earlier time.
+ * @param {Row} row
+ * @param {string[]} columns
+ * @param {number} time
+ * @returns {Row}
+ */
+function asOf(row, columns, time) {
+  /** @type {Record<string, (text: string) => string>} */
+  const reword = { 'state': text => `unknown (was ${text})`, 'last seen': text => text.replace(/ago$/, `before ${clock(time)}`) };
+  return { ...row, cells: row.cells.map((cell, i) => ({ ...cell, text: reword[columns[i]]?.(cell.text) ?? cell.text })) };
+}
+
+/**
  * Shows the table, and a link to it among the problems.
  * @param {Proxies} proxies
+ * @param {number} staleSince 0 while they are current
  * @returns {void}
  */
-export function showProxies({ columns, rows, scope, marked }) {
+export function showProxies({ columns, rows, scope, marked, found }, staleSince) {
   $('proxies')?.toggleAttribute('hidden', !rows.length);
   $('proxies-marked')?.toggleAttribute('hidden', !marked);
   fill($('proxies-marked'), { text: `${plural(marked, 'proxy needs', 'proxies need')} attention` });
@@ -57,5 +71,9 @@ export function showProxies({ columns, rows, scope, marked }) {
   if (head && !head.children.length) head.append(...columns.map(name => h('th', { scope: 'col' }, name)));
   const table = /** @type {HTMLTableElement} */ (head?.closest('table'));
   while (table.tBodies.length > rows.length) table.tBodies[rows.length].remove();
-  rows.forEach((row, i) => showProxy(table.tBodies[i] ?? table.appendChild(newBody()), row, columns));
+  rows.forEach((row, i) => {
+    const body = table.tBodies[i] ?? table.appendChild(newBody());
+    body.classList.toggle('found', i < found);
+    showProxy(body, staleSince ? asOf(row, columns, staleSince) : row, columns);
+  });
 }

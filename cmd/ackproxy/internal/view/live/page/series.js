@@ -40,6 +40,7 @@ export function showSeries(series) {
   const showsLatest = table.scrollLeft + table.clientWidth >= table.scrollWidth - 1;
   $('series-details')?.toggleAttribute('hidden', !rows.length);
   $('series-empty')?.toggleAttribute('hidden', rows.length > 0);
+  $('series')?.classList.toggle('empty', !rows.length);
   fill($('series-head'), { title: `Records per ${step_ms / 1000}\u00a0s` });
   showChart(rows.length ? series : {});
   say($('series-context'), context.join(' '));

@@ -9,6 +9,15 @@ const quoted = text => /^[\w.:@-]+$/.test(text) ? text : `'${text.replaceAll("'"
 /** Shows the sum of deliveries that the story does not tell one by one. */
 const omitted = ({ at, said: [{ lead, rest }] }) => h('li', h('p.when', h('time', clock(Date.parse(at))), h('b', lead)), h('p', prose(rest)));
 
+/** Why a record has no story, and whether the command below can tell more. */
+const ABSENCES = {
+  not_delivered: () => ['This record has not been delivered to the group yet, or does not exist yet.', false],
+  too_old: () => ["This record is too old for this page, or went through another proxy. To search the audit log, run:", true],
+  unknown: () => ["This page has no event of this record, and cannot tell whether it was delivered. To search the audit log, run:", true],
+  no_log: () => ['The history of a record needs an audit topic.', false],
+  failed: error => [`The request for this record's history failed: ${error}. The page will try again.`, false],
+};
+
 export class Story {
   program = 'ackproxy';
 
@@ -22,17 +31,20 @@ export class Story {
 
   /** Shows an answer of `explain`, or that there is none. Unchanged text stays, so that the user can read and copy it. */
   show(answer, { group, topic, partition, offset }, badge) {
-    const version = answer && JSON.stringify([answer.record, answer.says, answer.missing, answer.event_count, answer.limits?.map(limit => limit.text)]);
-    if (version && version === this.version) return;
+    const version = JSON.stringify([answer.absence && [answer, group, topic, partition, offset], answer.record, answer.says, answer.missing, answer.event_count, answer.limits?.map(limit => limit.text)]);
+    if (version === this.version) return;
     this.version = version;
     this.live = null;
     const where = h('p.where', { title: topic }, `${short(topic, 12)}/${partition}/`, h('b', String(offset)));
     const here = location.host === '127.0.0.1:9464' || this.program.startsWith('kubectl ') ? '' : `--admin ${quoted(location.host)}`;
     const only = /\p{C}/u.test(group) ? '' : `--group ${quoted(group)}`;   // quotes do not stop a terminal from acting on control characters
-    const words = [`${this.program} explain ${topic}/${partition}/${offset}`, only, here].filter(Boolean);
+    const words = [`${this.program} explain ${quoted(topic)}/${partition}/${offset}`, only, here].filter(Boolean);
     const code = h('code', words.map(word => [h('span', word), ' ']).flat());
     const command = h('p.command', code, h('button.copy', { onclick: event => copy(code, event.target) }, 'Copy'));
-    if (!answer) return this.node.replaceChildren(where, h('p.state', 'The proxy no longer remembers this record. To search the audit log, run this command with the names of its files:'), command);
+    if (answer.absence) {
+      const [text, hasCommand] = (ABSENCES[answer.absence] ?? ABSENCES.unknown)(answer.error);
+      return this.node.replaceChildren(where, h('p.state', text), ...hasCommand ? [command] : []);
+    }
     const { says, deliveries, next, missing, coverage, event_count, ...json } = answer;
     const whole = 'explain?' + new URLSearchParams({ group, topic, partition, offset });
     const open = this.node.querySelector('details')?.open;

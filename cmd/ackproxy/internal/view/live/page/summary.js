@@ -19,6 +19,8 @@ import { short } from './names.js';
  * @property {boolean} [incomplete] the page lacks lines
  * @property {number} [last_delivery]
  * @property {boolean} [begins_late] the log has lines from before since
+ * @property {number} [staleSince] the time of the last message, if the server is not being heard
+ * @property {boolean} [hasNoLog] the page has only what the brokers know
  */
 
 const QUESTIONS = ['accounted', 'succeeds', 'keeps_up'];
@@ -29,8 +31,9 @@ const QUESTIONS = ['accounted', 'succeeds', 'keeps_up'];
  * @param {string} question
  * @returns {[string, string]}
  */
-function resultOf({ checks, labels = {}, ongoing = {}, begins_late, since = 0 }, question) {
+function resultOf({ checks, labels = {}, ongoing = {}, begins_late, since = 0, staleSince }, question) {
   const result = checks?.[question] ?? 'not_checked', label = labels[question] ?? 'Not checked', kinds = ongoing[question] ?? [];
+  if (staleSince) return result === 'finding' ? [`${label} at ${clock(staleSince)}`, result] : [`Unknown since ${clock(staleSince)}`, 'not_checked'];
   if (result === 'ok' && question === 'accounted' && begins_late) return [`${label} since ${clock(since)}`, result];
   const isMild = result === 'finding' && question !== 'accounted' && kinds.every(kind => ['repeated', 'limited'].includes(kind));
   return [label, isMild ? '' : result];
@@ -45,7 +48,9 @@ const LONG_WITHOUT_DELIVERY_MS = 30_000;
  * @param {number} now
  * @returns {string}
  */
-export function titleWithoutNotes({ checks, lag, last_delivery, begins_late, ongoing = {}, since = 0 }, now) {
+export function titleWithoutNotes({ checks, lag, last_delivery, begins_late, ongoing = {}, since = 0, staleSince, hasNoLog }, now) {
+  if (staleSince) return `No findings until ${clock(staleSince)}, and nothing is known since`;
+  if (hasNoLog) return 'No findings about the backlog';
   if (ongoing.keeps_up?.includes('limited')) {
     const isIncomplete = lag === undefined || QUESTIONS.some(question => checks?.[question] === 'not_checked');
     return `No findings apart from the active rules${isIncomplete ? ', but some checks could not run' : ''}`;
@@ -62,7 +67,11 @@ export function titleWithoutNotes({ checks, lag, last_delivery, begins_late, ong
  * @param {string} [program] how the user starts ackproxy
  * @returns {string}
  */
-export function notCovered({ checks, reasons, begins_late, since = 0 }, hasFindings, program = 'ackproxy') {
+export function notCovered({ checks, reasons, begins_late, since = 0, hasNoLog }, hasFindings, program = 'ackproxy') {
+  if (hasNoLog) {
+    const reason = !hasFindings && checks?.keeps_up === 'not_checked' ? reasons?.keeps_up ?? '' : '';
+    return `${reason} With an audit topic (${program} live --from), this page would also show records, members, failures and dead letters.`.trim();
+  }
   const open = hasFindings ? [] : QUESTIONS.filter(question => checks?.[question] === 'not_checked').map(question => reasons?.[question] ?? '');
   if (begins_late) open.push(`This page has data only since ${clock(since)}. For earlier events, run ${program} report.`);
   return [...new Set(open)].join(' ');
@@ -103,7 +112,7 @@ export function showSummary(summary, members) {
   const own = members.rows.find(row => row.group === summary.group);
   const { fields } = fill($('summary'), {
     name: short(summary.group, 14),
-    members: own ? `${plural(own.members, 'member')}${own.removed ? ` (${number(own.removed)} of them removed)` : ''}, ${plural(own.held, 'record')} in flight` : 'no member has received records recently',
+    members: summary.hasNoLog ? '' : own ? `${plural(own.members, 'member')}${own.removed ? ` (${number(own.removed)} of them removed)` : ''}, ${plural(own.held, 'record')} in flight` : 'no member has received records recently',
     lag: summary.lag === undefined ? 'not known' : number(summary.lag),
     lag_remark: lagRemark(summary),
     letters: lettersText(summary),
@@ -114,6 +123,6 @@ export function showSummary(summary, members) {
     const [words, className] = resultOf(summary, question);
     fill($('summary'), { [question]: words });
     fields[question].className = className;
-    fields[question].parentNode.title = summary.reasons?.[question] ?? 'The group has had no delivery in the last 10 minutes.';
+    fields[question].parentNode.title = summary.reasons?.[question] ?? (summary.hasNoLog ? '' : 'The group has had no delivery in the last 10 minutes.');
   }
 }
