@@ -203,7 +203,7 @@ func TestTenGroupsInTrouble(t *testing.T) {
 		for summary, want := range map[string]string{
 			all:                                   `^No findings\|$`,
 			all + `, begins_late: true, since: 1`: `^No findings since \d.*\|This page has data only since \d.*ackproxy report`,
-			noLag + `, last_delivery: 99_000`:     `^No findings, but some checks could not run\|Add --upstream`,
+			noLag + `, last_delivery: 99_000`:     `^No findings, but some checks have no result\|Add --upstream`,
 			noLag + `, last_delivery: 1`:          `^No delivery since \d.*idle or stuck\|Add --upstream`,
 		} {
 			script := `import('/summary.js').then(m => m.titleWithoutNotes({` + summary + `}, 100_000) + '|' + m.notCovered({` + summary + `}, false))`

@@ -75,18 +75,18 @@ func suggestRejectRule(f *Finding, proxy *ledger.Stream) {
 		return
 	}
 
-	deadLetterNote := "These audit events do not show whether the client's proxy has the dlq policy. " +
-		"Without that policy, the record would get no dead letter."
+	deadLetterNote := "These audit events do not show whether the client's proxy writes dead letters (the " +
+		"dlq policy). Without that policy, the record would get no dead letter."
 	switch {
 	case proxy.DeadLetters:
-		deadLetterNote = "The client's proxy has the dlq policy, so the record would get a dead letter."
+		deadLetterNote = "The client's proxy would then write the record to a dead-letter topic."
 	case proxy.NamesPolicies:
 		deadLetterNote = "The client's proxy has no dlq policy for Rejects, so the record would get no dead letter."
 	}
 
 	effect := "The command below adds a dry-run rule, which changes nothing. "
 	if f.Basis == Inferred {
-		effect += "Keep dry_run until you know that this record holds up others. "
+		effect += "Keep dry_run until the partition's lag grows while nothing else is delivered from it. "
 	}
 	effect += "Without dry_run, the rule rejects the record at its next lock renewal, which unblocks the partition. " +
 		deadLetterNote + " The rule does not stop the consumer's work on the record. " + renewingMemberAdvice

@@ -71,7 +71,7 @@ func TestWhatHappensAfterTheLastDelivery(t *testing.T) {
 		"idle for an hour": {nothing, standing{at: 3700, start: 990, end: 1000}, false, "ok ok ok",
 			"1,000 accepted."},
 		"lines are on their way": {nothing, standing{at: 101, start: 1010, end: 1020, arrive: 10}, false, "ok ok ok",
-			"20 newer than the end of the audit log"},
+			"20 that the brokers delivered after the last audit event"},
 		"an older copy of the log": {nothing, standing{at: 200, start: 1990, end: 2000, arrive: 10}, false,
 			"not_checked ok ok", "1,000 with an unknown outcome"},
 		"the proxy is bypassed": {leaves, standing{at: 200, start: 1990, end: 2000, arrive: 10}, false,

@@ -304,7 +304,7 @@ func TestHoles(t *testing.T) {
 			"ok ok not_checked", "1,000 accepted"},
 		"a line on its way": {func(s int64) bool {
 			return s == 298
-		}, ledger.Options{Sink: "kafka:"}, ledger.ExternalFacts{}, "ok ok not_checked", "10 newer than the end of the audit log"},
+		}, ledger.Options{Sink: "kafka:"}, ledger.ExternalFacts{}, "ok ok not_checked", "10 that the brokers delivered after the last audit event"},
 		"no proxy": {middle, ledger.Options{}, healthy.brokers(), "finding ok ok unseen", `"direct\x1b"`},
 		"retention": {middle, ledger.Options{}, with(func(f *flow) {
 			f.logStart = 2000

@@ -49,6 +49,7 @@ func findDeadLettersWithoutPayload(v *ledger.View) (found []Finding) {
 			english.OneOrMany(total.Records, "has", "have"))
 		f.topicID = t.ID
 		f.addEvidence("Why the latest dead letter has no payload: %s.", quoteIfUnprintable(t.NoPayloadExample.Reason))
+		f.addEvidence("A dead letter without its payload counts as a lost record, and also as a new dead letter.")
 		f.Details = describeDiscardedOrReplayedLosses(v, t)
 		f.Advice = replayAdvice(v)
 		f.Example = total.Latest.Partition.Record(total.Latest.Offset)

@@ -16,6 +16,23 @@ func (q Question) Label() string { return questionLabels[q] }
 // Label returns the name of the kind for a person, as in "LOCK TOO SHORT".
 func (k Kind) Label() string { return strings.ToUpper(strings.ReplaceAll(string(k), "_", " ")) }
 
+// The two labels of the result NotChecked.
+const (
+	LabelNotChecked   = "Not checked"  // there was nothing to go by
+	LabelInconclusive = "Inconclusive" // evidence was read, and does not decide
+)
+
+// CheckLabel is ResultLabel for the worst result of some topics. It tells an inconclusive check from one without
+// evidence.
+func CheckLabel(q Question, topics []Topic, ongoing []Kind) string {
+	result := WorstCheckResults(topics)[q]
+	isInconclusive := func(t Topic) bool { return t.Checks[q] == NotChecked && t.HasEvidence[q] }
+	if result == NotChecked && slices.ContainsFunc(topics, isInconclusive) {
+		return LabelInconclusive
+	}
+	return ResultLabel(q, result, ongoing)
+}
+
 // ResultLabel returns the result of a check for a person. ongoing has the kinds of the findings that fail the check and
 // may go on. A problem that has ended is no plain "Problem", and neither is a limit. But what was lost stays so.
 func ResultLabel(q Question, result CheckResult, ongoing []Kind) string {
@@ -24,7 +41,7 @@ func ResultLabel(q Question, result CheckResult, ongoing []Kind) string {
 	case result == OK:
 		return "OK"
 	case result != Found:
-		return "Not checked"
+		return LabelNotChecked
 	case q == Accounted:
 		return "Problem"
 	case len(ongoing) == 0:

@@ -77,8 +77,9 @@ func describeMaybeArchived(v *ledger.View, t *ledger.Topic) string {
 			english.GroupedCount(late, "record"), english.OneOrMany(late, "was", "were")))
 	}
 	return joinSentences(text,
-		fmt.Sprintf("If the group's delivery limit is %d, the broker has archived %s. If the limit is higher, %s "+
-			"still waiting.",
-			t.LowestLikelyLimit(), english.OneOrMany(all, "it", "them"), english.OneOrMany(all, "it is", "they are")),
+		fmt.Sprintf("If the group's delivery limit is %d, %s used up all deliveries, and the broker has archived %s. "+
+			"If the limit is higher, %s still waiting, and counted as such.",
+			t.LowestLikelyLimit(), english.OneOrMany(all, "it has", "they have"), english.OneOrMany(all, "it", "them"),
+			english.OneOrMany(all, "it is", "they are")),
 		adviseDeliveryLimitQuery(v, t))
 }

@@ -19,7 +19,7 @@ func (o *outlierSearch) describeHarmlessSlowness(d *deviationFromPeers) string {
 			english.Capitalize(o.suspectDisplayName(d.suspect)), topicName(o.topic.Title())),
 		describePaceDifference(&d.subject, &d.peers, "other members"),
 		o.describeFastestPeer(d),
-		"If the other members seem too fast, check that they really process their records.")
+		"The difference can also mean that the faster members accept records without processing them.")
 }
 
 // describeFastestPeer names the fastest client if it may be a stray consumer: it has another client id, or it is far

@@ -46,8 +46,9 @@ func findPoisonRecords(
 
 			f := newPoisonFinding(v, account, records, own,
 				spanOfEvents(v, t, first.Acquired, last.End, int64(len(own))))
-			f.addEvidence("Batches without this record that also went unacknowledged, then or within two minutes: %s.",
-				english.GroupDigits(max(others, 0)))
+			f.addEvidence("For comparison, %s without this record went unacknowledged in the same period or the next "+
+				"two minutes. The fewer there are, the likelier this record is the cause.",
+				english.GroupedCount(max(others, 0), "batch"))
 
 			if account.Archived.At(records.First, records.First).Value {
 				f.span.Ongoing = v.End.Sub(last.End) < micros.Minute

@@ -56,13 +56,14 @@ func policyNotes(
 			text += ", so its on_failure setting applied. If that is respond or close, ackproxy then pauses the " +
 				"deliveries. The proxy's own log (stderr) says why the policy failed"
 		}
-		notes = append(notes, joinSentences(text+".", formatRuleNote(noteOf(c.Policy, c.Rule))))
+		notes = append(notes, joinSentences(text+".", formatRuleNote(c.Rule, noteOf(c.Policy, c.Rule))))
 	}
 
 	return notes
 }
 
-const renewingMemberAdvice = "A Java consumer fetches nothing while it renews a lock, so it may need a restart."
+const renewingMemberAdvice = "A Java consumer that is stuck on the record fetches nothing until its own work " +
+	"ends, so it may need a restart."
 
 // settledRenewNotes names the members that have renewed a settled record within the last lock of their log.
 func settledRenewNotes(v *ledger.View) (notes []string) {

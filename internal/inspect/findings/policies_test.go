@@ -30,8 +30,8 @@ func TestRuleForABlockedPartition(t *testing.T) {
 	for start, want := range map[string]string{
 		`"kind":"start"`:               "do not show whether",
 		`"kind":"start","policies":[]`: "so the record would get no dead letter",
-		`"kind":"start","policies":[{"name":"letters","builtin":"dlq","dead_letters":true}]`: "so the record would " +
-			"get a dead letter",
+		`"kind":"start","policies":[{"name":"letters","builtin":"dlq","dead_letters":true}]`: "would then write the " +
+			"record to a dead-letter topic",
 	} {
 		var l Log
 		l.Control("pod-a", 0, start)

@@ -158,7 +158,8 @@ func newLostOrRepeatedFinding(
 
 	if f.Causes[ledger.CauseTopicDeleted] > 0 {
 		f.Basis = Inferred
-		f.Advice = "The records that the group had not reached are gone, too. Only their producers can tell how many, and send them again."
+		f.Advice = "The records that the group had not reached are gone, too. " +
+			"Only the producers know how many there were, and only the producers can send them again."
 	}
 	if f.Causes[ledger.CauseEndNotLogged] > 0 {
 		f.addEvidence("Where no outcome was logged, the record may have been accepted. " +
@@ -208,11 +209,7 @@ func formatTopHolders(v *ledger.View, clients map[*ledger.Client]*ledger.Total) 
 	})
 
 	var names []string
-	for i, c := range all[:min(len(all), named)] {
-		if i > 0 && c.ID == all[0].ID && c.ID != "" {
-			names = append(names, "on "+english.Quote(c.Proxy))
-			continue
-		}
+	for _, c := range all[:min(len(all), named)] {
 		names = append(names, clientDisplayName(v, c.ClientKey))
 	}
 

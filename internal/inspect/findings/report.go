@@ -237,6 +237,8 @@ type Topic struct {
 	PartitionsWithoutLag int `json:"partitions_without_lag,omitempty"`
 	// ReasonsWithoutNotes has a shorter form of each reason that ends with a note of the report.
 	ReasonsWithoutNotes map[Question]string `json:"-"`
+	// HasEvidence has the checks that had numbers to go by, whether or not those decide.
+	HasEvidence map[Question]bool `json:"-"`
 	// OldestWaitingMs is the age of the oldest record of the lag, at least.
 	OldestWaitingMs int64 `json:"oldest_waiting_ms,omitempty"`
 	LagTrend        Trend `json:"lag_trend,omitempty"`

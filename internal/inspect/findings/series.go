@@ -42,12 +42,15 @@ func (a *Analyzer) buildSeries(group string) *timeline.Series {
 	clients := groupedNames{}
 	for _, m := range v.ByGroup[group] {
 		if m.LastSeen >= v.From {
-			clients.add(quoteIfUnprintable(strings.TrimSpace(cmp.Or(m.Software, "unknown software")+" "+m.Principal)),
-				clientDisplayName(v, m.Client.ClientKey))
+			library := cmp.Or(m.Software, "unknown software")
+			if m.Principal != "" {
+				library += " as " + m.Principal
+			}
+			clients.add(quoteIfUnprintable(library), clientDisplayName(v, m.Client.ClientKey))
 		}
 	}
 
-	addContext("Client libraries in use, with their Kafka user if known: %s.", clients.formatGroups())
+	addContext("Client libraries in use: %s.", clients.formatGroups())
 	addContext("Other groups that read the same topics, with their client ids: %s.", otherGroupsReadingTopics(v,
 		topics).formatGroups())
 	g := v.BrokerGroup(topics[0])

@@ -17,7 +17,7 @@ var unknownHoleExplanations = map[ledger.HoleKind]string{
 		"Read the logs of all proxies, or the audit topic",
 	ledger.HoleOffline: "The deliveries of %s may be in audit events that cannot be read now. See LOG INCOMPLETE",
 	ledger.HoleBroker: "The group moved past %s during a broker failure, with no delivery in the log. " +
-		"A broker's response may have been lost",
+		"A broker's response may have been lost, so it is unknown whether those records were processed",
 	ledger.HoleLate: "The group moved past %s seconds ago, and no audit event shows the delivery yet. " +
 		"Look again in a minute",
 	ledger.HoleMaybeEmpty: "These logs show no delivery for %s. Such offsets may be aborted or compacted records, " +

@@ -53,13 +53,19 @@ func newAdminServer(ln net.Listener, a *App) *AdminServer {
 	}
 
 	target := remedy.Target{Program: a.options.Program, Flags: flagsToReachAdminPort(ln.Addr())}
+	var upstream string
+	if brokers := a.config.Upstream.Bootstrap; len(brokers) > 0 {
+		upstream = string(brokers[0])
+	}
+
 	page := live.New(live.Config{
-		Open:   open,
-		About:  a.describeForWebUI,
-		Notes:  a.webUINotes,
-		Roster: a.localRoster,
-		Access: access,
-		Target: target,
+		Upstream: upstream,
+		Open:     open,
+		About:    a.describeForWebUI,
+		Notes:    a.webUINotes,
+		Roster:   a.localRoster,
+		Access:   access,
+		Target:   target,
 	})
 
 	page.Routes(mux, a.config.Admin.ReadableFrom == config.Anywhere)

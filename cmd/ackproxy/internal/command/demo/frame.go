@@ -148,7 +148,7 @@ func deadLetterLines(s *snapshot, columns, maxLines int) []line {
 	lines := []line{
 		{plainSpan(" "), {bold, english.GroupDigits(s.deadLetters)},
 			plainSpan(english.OneOrMany(s.deadLetters, " dead letter in ", " dead letters in ") + dlqTopic),
-			{dim, ", each written before the broker got the Reject"}},
+			{dim, ", one for each Reject that reached the broker"}},
 	}
 
 	latest := s.latestDeadLetter
@@ -178,7 +178,7 @@ func deadLetterLines(s *snapshot, columns, maxLines int) []line {
 // then the latest events.
 func eventLines(s *snapshot, maxEvents int, g glyphs) []line {
 	lines := []line{
-		{span{style: dim, text: " from the audit log: member, acknowledgement, records, and the broker's response"}},
+		{span{style: dim, text: " examples from the audit log: member, acknowledgement, records, response, latency"}},
 	}
 	for _, kind := range slices.Sorted(maps.Keys(s.notableEvents)) {
 		lines = append(lines, eventLine(s.notableEvents[kind], g))

@@ -60,7 +60,7 @@ func (r Result) WriteText(w io.Writer, rep Report, terminal bool, getenv func(st
 	lines = append(lines, line{},
 		problemCountLine(r.Unaudited, "acknowledgements missing from the audit log"),
 		problemCountLine(r.Invented, "acknowledgements in the audit log that no member sent"),
-		problemCountLine(r.Escapes, "responses with a broker's own address, which would let a client bypass the proxy"),
+		problemCountLine(r.Escapes, "responses in which the proxy failed to replace a broker's address with its own"),
 		problemCountLine(r.Verdicts.Unknown, "acknowledgements without the broker's response"),
 		problemCountLine(r.Unlettered, "rejected records without a dead letter"), line{})
 

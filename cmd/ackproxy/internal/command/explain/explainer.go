@@ -153,5 +153,5 @@ func (e *explainer) dlqConnectionFlags(ctx context.Context, s *story.Story) []st
 	if e.cmd.Flags().Changed("config") || *e.sourceFile != "" || isSecured {
 		return cli.ConnectionFlags(e.cmd, "config", "from", "upstream", "source")
 	}
-	return []string{"--bootstrap", strings.Join(e.cluster.Bootstrap, ",")}
+	return []string{"--bootstrap-server", strings.Join(e.cluster.Bootstrap, ",")}
 }

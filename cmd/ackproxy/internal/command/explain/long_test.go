@@ -19,7 +19,7 @@ func TestLongStories(t *testing.T) {
 		"one refusal": {"The broker refused the acknowledgement: INVALID_RECORD_STATE", "another 498 times",
 			"another 499 times"},
 		"alternation": {"996 more events, over 16 min 35 s: 498 renew (refused), 498 renew."},
-		"deliveries": {`Delivered 1000 times, to client "a",`, `more deliveries to client "a", over`,
+		"deliveries": {`Delivered 1000 times, to client "a". Its history spans`, `more deliveries to client "a", over`,
 			"released; waiting for redelivery"},
 		"one count":      {`990 more deliveries to client "a", over 16 min 29 s: 990 not acknowledged.`},
 		"many proxies":   {`Delivered 1000 times, to clients "p0", "p1", "p2" and 997 more`},

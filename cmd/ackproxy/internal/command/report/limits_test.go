@@ -32,7 +32,7 @@ func TestReportBeginsWithAPause(t *testing.T) {
 		}
 		for _, want := range []string{"limited (rule database-down)", "Backlog     Paused or limited  See LIMITED.",
 			"seconds with deliveries paused: rule database-down",
-			"To undo the rule, once its cause is gone: ackproxy rules remove database-down"} {
+			"To remove the rule when you no longer need it: ackproxy rules remove database-down"} {
 			if !strings.Contains(r.Out, want) {
 				t.Errorf("%q: want %q in\n%s", flags, want, r.Out)
 			}

@@ -279,29 +279,31 @@ func (p *printer) printGroupStates(groups []triage.Group) {
 	p.printGroupNamesLine(term.Green, "All checks OK", healthy)
 }
 
-// printUncheckedTopics names each check that could not run, with its groups and the first reason.
+// printUncheckedTopics names each check without a result, with its groups and the first reason.
 func (p *printer) printUncheckedTopics(topics []findings.Topic, l layout) {
 	for _, q := range findings.Questions {
 		groups := map[string]bool{}
 		reasons := map[string]bool{}
 		reason := ""
+		var open []findings.Topic
 		for i := range topics {
 			if t := &topics[i]; t.Checks[q] == findings.NotChecked {
 				groups[t.Group] = true
+				open = append(open, *t)
 				reason = cmp.Or(reason, t.Reasons[q])
 				reasons[t.Reasons[q]] = true
 			}
 		}
 
 		if len(reasons) > 1 && l.crowded {
-			reason = fmt.Sprintf("--all shows the %d reasons.", len(reasons))
+			reason = "The reasons differ by topic, and --all shows them."
 		} else if len(reasons) > 1 {
 			reason = fmt.Sprintf("First of %d reasons: %s", len(reasons), reason)
 		}
 		if len(groups) > 0 {
 			names := english.NamedList("group", slices.Sorted(maps.Keys(groups)), 3)
-			p.printWrapped(term.Yellow, "",
-				indent, fmt.Sprintf("%s not checked for %s. %s", q.Label(), names, reason))
+			label := strings.ToLower(findings.CheckLabel(q, open, nil))
+			p.printWrapped(term.Yellow, "", indent, fmt.Sprintf("%s %s for %s. %s", q.Label(), label, names, reason))
 		}
 	}
 }
@@ -368,7 +370,7 @@ func (p *printer) printScreenFinding(f *finding, l layout, hasEvidence bool, pri
 	}
 
 	if isNew(f.End) {
-		p.printCommand("To undo the rule, once its cause is gone", f.End)
+		p.printCommand("To remove the rule when you no longer need it", f.End)
 	}
 	if !l.crowded && isNew(strings.Join(f.Replay, "\n")) {
 		p.printReplayCommands(f.Replay, f.replayNote)

@@ -110,7 +110,7 @@ func (p *printer) printGroupSummary(g *triage.Group, all []finding) {
 
 	for _, i := range g.Findings {
 		if f := &all[i]; f.End != "" {
-			p.printRuleEditCommand("To undo the rule, once its cause is gone", f.End, f)
+			p.printRuleEditCommand("To remove the rule when you no longer need it", f.End, f)
 			return
 		}
 	}

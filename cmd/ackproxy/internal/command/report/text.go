@@ -33,7 +33,7 @@ const (
 	maxLimitsShown = 5
 	indent         = "  "
 
-	rulesFileHint = "Run such commands on the proxy's host, or add --configmap NAMESPACE/NAME or --rules FILE."
+	rulesFileHint = "Run pause, resume and rules on the proxy's host, or give them --configmap NAMESPACE/NAME or --rules FILE."
 )
 
 // printer writes a report for a person.
@@ -214,12 +214,12 @@ func (p *printer) headlineAndStyle(d *document) (string, term.Style) {
 		scope = "the brokers' data alone"
 	}
 
-	open := joinChecksNotOK(d.Checks)
+	open := describeOpenChecks(d.Checks, d.Topics)
 	switch {
 	case len(d.Findings) > 0:
 		return english.GroupedCount(int64(len(d.Findings)), "finding") + " in " + scope + ".", term.Bold
 	case open != "":
-		return "No findings in " + scope + ". Not checked: " + open + ".", term.Bold
+		return "No findings in " + scope + ". " + open + ".", term.Bold
 	}
 	return "All three checks are OK for " + scope + ".", term.Green
 }
@@ -266,9 +266,9 @@ func (p *printer) printCheckResults(r *findings.Report, topics []findings.Topic)
 		p.printWrapped(term.Bold, "", "", title)
 		ongoing := r.OngoingKinds(t.Group, t.Topic)
 		labels := map[findings.Question]string{}
-		width := len("Not checked")
+		width := len(findings.LabelNotChecked)
 		for _, q := range findings.Questions {
-			labels[q] = findings.ResultLabel(q, t.Checks[q], ongoing[q])
+			labels[q] = findings.CheckLabel(q, []findings.Topic{t}, ongoing[q])
 			width = max(width, len(labels[q]))
 		}
 
@@ -361,7 +361,10 @@ func (p *printer) styledKindLabel(kind findings.Kind) string {
 	return p.look.Paint(style, kind.Label())
 }
 
-var basisLabels = map[findings.Basis]string{findings.Seen: "observed", findings.Inferred: "inferred"}
+var basisLabels = map[findings.Basis]string{
+	findings.Seen:     "directly observed",
+	findings.Inferred: "inferred, not proven",
+}
 
 // describeGroupAndPeriod returns the group, period and basis of a finding.
 func (p *printer) describeGroupAndPeriod(f *finding) string {
@@ -387,7 +390,7 @@ func (p *printer) describeGroupAndPeriod(f *finding) string {
 
 	about = append(about, basisLabels[f.Basis])
 	if f.EffectOf != "" {
-		about = append(about, "began during the "+f.EffectOf.Label()+" finding")
+		about = append(about, "possibly an effect of "+f.EffectOf.Label())
 	}
 	return strings.Join(about, ", ")
 }
@@ -413,7 +416,7 @@ func (p *printer) printFinding(f *finding) {
 		}
 	}
 	p.printRuleEditCommand("Fix", f.Command, f)
-	p.printRuleEditCommand("To undo the rule, once its cause is gone", f.End, f)
+	p.printRuleEditCommand("To remove the rule when you no longer need it", f.End, f)
 	for _, command := range append([]string{f.Next}, f.otherNext...) {
 		p.printCommand("Inspect", command)
 	}

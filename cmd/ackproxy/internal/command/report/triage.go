@@ -26,6 +26,11 @@ func (p *printer) printTriageTable(d *document) {
 	t.nameColumns = len(t.head)
 	var omitted, healthy []string
 	open := map[string][]string{} // by the questions that are not checked
+	topicsByGroup := map[string][]findings.Topic{}
+	for _, topic := range d.Topics {
+		topicsByGroup[topic.Group] = append(topicsByGroup[topic.Group], topic)
+	}
+
 	for _, g := range d.Groups {
 		name := term.Visible(g.Group)
 		switch {
@@ -34,7 +39,7 @@ func (p *printer) printTriageTable(d *document) {
 		case g.State == triage.OK:
 			healthy = append(healthy, name)
 		case !g.InTrouble():
-			questions := joinChecksNotOK(g.Checks)
+			questions := describeOpenChecks(g.Checks, topicsByGroup[g.Group])
 			open[questions] = append(open[questions], name)
 		case p.all || g.State == triage.Ongoing || g.State == triage.Unknown || len(t.rows) < maxTableRows:
 			t.rows = append(t.rows, p.triageRow(&g, d.Findings))
@@ -55,19 +60,30 @@ func (p *printer) printTriageTable(d *document) {
 
 	p.printGroupNamesLine(term.Plain, "More groups with ended or steady findings", omitted)
 	for _, questions := range slices.Sorted(maps.Keys(open)) {
-		p.printGroupNamesLine(term.Yellow, "No findings, but not checked ("+questions+")", open[questions])
+		p.printGroupNamesLine(term.Yellow, "No findings ("+questions+")", open[questions])
 	}
 	p.printGroupNamesLine(term.Green, "All checks OK", healthy)
 }
 
-func joinChecksNotOK(checks map[findings.Question]findings.CheckResult) string {
-	var open []string
+// describeOpenChecks names the checks that are not OK, as in "Inconclusive: Processing. Not checked: Backlog".
+func describeOpenChecks(checks map[findings.Question]findings.CheckResult, topics []findings.Topic) string {
+	byLabel := map[string][]string{}
 	for _, q := range findings.Questions {
-		if checks[q] != findings.OK {
-			open = append(open, q.Label())
+		if checks[q] == findings.OK {
+			continue
 		}
+		label := findings.LabelNotChecked
+		if findings.CheckLabel(q, topics, nil) != label { // also if only a gap in the log leaves the check open
+			label = findings.LabelInconclusive
+		}
+		byLabel[label] = append(byLabel[label], q.Label())
 	}
-	return strings.Join(open, ", ")
+
+	var parts []string
+	for _, label := range slices.Sorted(maps.Keys(byLabel)) {
+		parts = append(parts, label+": "+strings.Join(byLabel[label], ", "))
+	}
+	return strings.Join(parts, ". ")
 }
 
 // printGroupNamesLine prints as many names as fit in a line.

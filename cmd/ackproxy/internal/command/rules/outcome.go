@@ -48,7 +48,7 @@ func (w *rolloutWatch) reportOutcome(updated []string) {
 
 	if w.initial.oneOnly && effect != "" {
 		w.out.printUnlessJSON(
-			"Only this proxy was asked. If the group has others, --from or --configmap asks them, too.")
+			"Only this proxy has confirmed that. If the group also uses other proxies, check them with --from or --configmap.")
 	}
 
 	w.reportSlowStart(updated)

@@ -103,7 +103,7 @@ func (f *feed) cachedReport(now time.Time, cfg *Config) *findings.Report {
 		OneProxy:      cfg.Sink == "",
 		CompleteSince: a.startedAt,
 		NotAsked: "Lag is unknown. To query the brokers, run ackproxy live or ackproxy report with --upstream " +
-			"HOST:PORT.",
+			cmp.Or(cfg.Upstream, "HOST:PORT") + ".",
 	}
 
 	if cfg.Brokers != nil {

@@ -83,6 +83,7 @@ func withholdVerdicts(r, before *findings.Report, o *Outage) {
 	for i := range r.Topics {
 		r.Topics[i].Checks = r.Checks
 		r.Topics[i].Reasons = reasons
+		r.Topics[i].HasEvidence = nil
 	}
 }
 

@@ -44,8 +44,8 @@ func buildGroupSummary(r *findings.Report, group string, incomplete bool) summar
 
 	v := summaryView{checksView: summarizeGroupChecks(topics), Ongoing: r.OngoingKinds(group, "")}
 	v.Labels = map[findings.Question]string{}
-	for question, result := range v.Checks {
-		v.Labels[question] = findings.ResultLabel(question, result, v.Ongoing[question])
+	for question := range v.Checks {
+		v.Labels[question] = findings.CheckLabel(question, topics, v.Ongoing[question])
 	}
 	var lag, deadLetters int64
 	for _, t := range topics {

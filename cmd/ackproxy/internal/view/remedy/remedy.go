@@ -35,10 +35,10 @@ func MissingPrerequisite(f *findings.Finding) string {
 	if len(f.NoRulesFile) == 0 {
 		return ""
 	}
-	return "The command does not work yet. First give " + english.NamedList("proxy", f.NoRulesFile, 3) +
+	return "Before you run the command, give " + english.NamedList("proxy", f.NoRulesFile, 3) +
 		" a rules file, which needs a restart and can cause redeliveries. " +
-		`Start it with --rules FILE, which has its present rules or "rules: []". In Kubernetes, name a ConfigMap in ` +
-		"the pod's annotation ackproxy.io/rules."
+		`Write the proxy's present rules, or "rules: []", into a file. Then restart the proxy with --rules FILE. ` +
+		"In Kubernetes, name a ConfigMap in the pod's annotation ackproxy.io/rules."
 }
 
 // EndCommand returns the command that ends the rule of an active limit, or nothing.

@@ -34,7 +34,7 @@ func (w *storyWriter) writeDLQInspectCommand() {
 	if args == nil && !suggest.ViaKubectl() {
 		args = []string{"-c", "FILE"}
 		if i := slices.IndexFunc(s.Events, func(e *story.Event) bool { return e.Target.Upstream != "" }); i >= 0 {
-			args = []string{"--bootstrap", s.Events[i].Target.Upstream}
+			args = []string{"--bootstrap-server", s.Events[i].Target.Upstream}
 		}
 	}
 
@@ -49,8 +49,8 @@ func (w *storyWriter) writeDLQInspectCommand() {
 
 	if w.clusterFlags == nil && !isDemo(s) && !suggest.ViaKubectl() {
 		w.writeWrapped(0, term.Plain, "",
-			"If the brokers need authentication, or the dead letters are on another cluster, replace the broker's "+
-				"address with -c and the proxy's configuration file.")
+			"If the brokers need authentication, or the dead letters are on another cluster, use -c with the proxy's "+
+				"configuration file instead of --bootstrap-server.")
 	}
 	if s.DeadLetter.State == event.LetterSpooled {
 		w.writeWrapped(0, term.Plain, "", "While the dead letter is in the spool, it exists only on the proxy's host.")

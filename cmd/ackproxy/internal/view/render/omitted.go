@@ -50,11 +50,17 @@ func (f *frequencies) String() string {
 func describeRecipients(deliveries []*story.Delivery) string {
 	const maxNames = 3
 	var clients frequencies
+	members := map[string]bool{}
 	for _, d := range deliveries {
 		clients.add(d.To.Client())
+		members[d.To.Actor.MemberID] = true
 	}
 
-	return english.NamedList("client", clients.texts, maxNames)
+	names := english.NamedList("client", clients.texts, maxNames)
+	if len(members) > len(clients.texts) { // pods often share a client id
+		return english.Count(len(members), "different member") + " of " + names
+	}
+	return names
 }
 
 // deliveryEnds has the words for how a delivery ended.

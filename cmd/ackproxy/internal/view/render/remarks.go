@@ -82,8 +82,11 @@ func (w *eventWriter) describeDeadLetters(e *story.Event, row *eventRow) {
 		}
 
 		text := "dead letter for " + all.format(w.look)
-		if deadLetters.State == event.LetterSpooled || deadLetters.State == event.LetterExisting {
-			text += " (" + deadLetters.State + ")"
+		switch deadLetters.State {
+		case event.LetterSpooled:
+			text += " (spooled, not yet in its topic)"
+		case event.LetterExisting:
+			text += " (existing)"
 		}
 
 		if deadLetters.State == event.LetterLost {

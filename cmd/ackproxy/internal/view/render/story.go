@@ -159,9 +159,12 @@ func summarizeStory(s *story.Story) string {
 		times = []string{"", "Delivered once", "Delivered twice"}[n]
 	}
 
-	text := times + ", to " + describeRecipients(s.Deliveries) + elapsedClause(first, last)
+	text := times + ", to " + describeRecipients(s.Deliveries)
+	if last.After(first) {
+		text += ". Its history spans " + formatDuration(last.Sub(first))
+	}
 	if s.ByClock {
-		text += ". The deliveries are sorted by the proxies' clocks, because their delivery counts do not rise steadily"
+		text += ". The order below may be wrong if the proxies' clocks differ, because the delivery counts do not show it"
 	}
 	if hasRepeatedCount(s.Deliveries) {
 		text += ". Kafka repeats a delivery count after a leader change, or after a reset of the group's offsets"

@@ -170,13 +170,13 @@ func describeUndeliveredReason(u *story.Undelivered) []string {
 	case story.Paused:
 		return append(describeGroupProgress(u), "A pause does not count as a delivery attempt.")
 	case story.Blocked:
-		limit := "share.partition.max.record.locks"
+		limit := "a limited number of offsets (share.partition.max.record.locks)"
 		if u.Group != nil && u.Group.Window > 0 {
-			limit = fmt.Sprintf("%d offsets (%s)", u.Group.Window, limit)
+			limit = fmt.Sprintf("%d offsets (share.partition.max.record.locks)", u.Group.Window)
 		}
 		return append(describeGroupProgress(u),
-			fmt.Sprintf("The broker delivers only a window of %s, which begins at offset %d until that record is "+
-				"settled.",
+			fmt.Sprintf("The broker delivers only %s, counted from the oldest unsettled record. "+
+				"Later records wait until offset %d is settled.",
 				limit, u.Oldest.Record.Offset))
 	case story.Passed:
 		return append(describeGroupProgress(u), describePossibleSkipCauses(u)...)
@@ -234,20 +234,20 @@ func describeGroupProgress(u *story.Undelivered) (sentences []string) {
 
 // describePossibleSkipCauses names the ways in which a group gets beyond a record without an event about it.
 func describePossibleSkipCauses(u *story.Undelivered) []string {
-	unseen := "a consumer received the record without the proxy, or through a proxy whose log is not included"
+	unseen := "a consumer received the record without a proxy whose log is included"
 	if len(u.Gaps) > 0 {
-		unseen = "its audit events are missing from the log, or " + unseen
+		unseen = "its audit events are missing from the log; " + unseen
 	}
 
 	if p := u.Progress; p.Started() && p.Lowest.Offset < u.Record.Offset {
-		text := "Either the group's offsets were reset, or " + unseen
+		text := "Possible causes: the group's offsets were reset; " + unseen
 		if u.Source == nil || u.Source.Content == story.ContentUnknown {
-			text += ", or the offset has a transaction's marker or an aborted record"
+			text += "; the offset has a transaction marker or an aborted record"
 		}
 		return []string{text + "."}
 	}
 
-	text := "Either the group began after this record, or its offsets were reset, or " + unseen
+	text := "Possible causes: the group began after this record; its offsets were reset; " + unseen
 	if len(u.Log.Streams) > 0 {
 		begin := u.Log.Streams[0].From
 		for _, s := range u.Log.Streams {
@@ -255,7 +255,7 @@ func describePossibleSkipCauses(u *story.Undelivered) []string {
 				begin = s.From
 			}
 		}
-		text += " or before " + formatLocalTime(begin) + ", when the log begins"
+		text += "; the record was delivered before " + formatLocalTime(begin) + ", when the log begins"
 	}
 
 	return append([]string{text + "."}, describeAutoOffsetReset(u)...)

@@ -53,10 +53,10 @@ export function titleWithoutNotes({ checks, lag, last_delivery, begins_late, ong
   if (hasNoLog) return 'No findings about the backlog';
   if (ongoing.keeps_up?.includes('limited')) {
     const isIncomplete = lag === undefined || QUESTIONS.some(question => checks?.[question] === 'not_checked');
-    return `No findings apart from the active rules${isIncomplete ? ', but some checks could not run' : ''}`;
+    return `No findings apart from the active rules${isIncomplete ? ', but some checks have no result' : ''}`;
   }
   if (lag === undefined && last_delivery && now - last_delivery > LONG_WITHOUT_DELIVERY_MS) return `No delivery since ${clock(last_delivery)}: the group is idle or stuck`;
-  if (!QUESTIONS.every(question => checks?.[question] === 'ok')) return 'No findings, but some checks could not run';
+  if (!QUESTIONS.every(question => checks?.[question] === 'ok')) return 'No findings, but some checks have no result';
   return begins_late ? `No findings since ${clock(since)}` : 'No findings';
 }
 
