@@ -151,7 +151,7 @@ gofmt:
 	@out=$$(gofmt -l $$(git ls-files -co --exclude-standard '*.go' | grep -vxFe "$$(git ls-files -d)")) && test -z "$$out" || { echo "not formatted; run: gofmt -w" $$out; exit 1; }
 
 vet:
-	go vet -tags dist,frameworks,k8s,logins,machine,opensearch,pictures,playground,quiet,rules,simulation,slowbrokers,targets ./...
+	go vet -tags dist,frameworks,k8s,logins,machine,opensearch,pagecost,pictures,playground,quiet,rules,simulation,slowbrokers,targets ./...
 	go vet -tags nochaos ./cmd/ackproxy
 	go vet -C packaging/image .
 

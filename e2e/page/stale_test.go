@@ -79,6 +79,10 @@ func photograph(t *testing.T, ctx context.Context, name, selector string) {
 func startLive(t *testing.T, args ...string) string {
 	program, err := gateway.Program()
 	must(t, err)
+	return startLiveWith(t, program, args...)
+}
+
+func startLiveWith(t *testing.T, program string, args ...string) string {
 	port, err := testkit.ReservePorts(1)
 	must(t, err)
 	admin := fmt.Sprintf("%s:%d", gateway.Host, port)
