@@ -41,7 +41,8 @@ func pictureOfDemo(t *testing.T) {
 	savePicture(t, ctx, "live")
 
 	setScheme(t, ctx, "dark")
-	do(t, ctx, chromedp.EmulateViewport(1440, 640), chromedp.Evaluate[chromedp.Void](`document.querySelector('#notes .place:not([hidden])').click()`))
+	do(t, ctx, chromedp.EmulateViewport(1440, 720))
+	run(t, ctx, `document.querySelector('#failed-rows button').click(); document.querySelector('#failed').scrollIntoView()`)
 	time.Sleep(2 * time.Second) // until then, the story may be that of the record before
 	until[bool](t, ctx, `document.querySelectorAll('#story li').length > 1`)
 	savePicture(t, ctx, "live-dark")
@@ -81,7 +82,7 @@ func pictureOfIncident(t *testing.T) {
 	}
 	in.pause("payouts", "database-down")
 	until[bool](t, ctx, listedGroups+`[0] === 'payouts'`)
-	do(t, ctx, chromedp.Reload())
+	do(t, ctx, chromedp.Navigate(in.address())) // a reload would keep the group
 	awaitGroup(t, ctx, "payouts")
 	until[bool](t, ctx, `document.querySelector('#groups-title').textContent.includes('10 of 25 with findings')`)
 	until[bool](t, ctx, `document.body.textContent.includes('has paused group')`)

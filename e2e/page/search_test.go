@@ -104,7 +104,9 @@ func TestSearch(t *testing.T) {
 		until[bool](t, ctx, `!document.images.length && !document.querySelector('#story').textContent`)
 	})
 
-	do(t, ctx, chromedp.Navigate(in.address()+"?group=backorders"))
+	do(t, ctx, chromedp.Navigate(in.address()))
+	awaitText(t, ctx, "#groups", "backorders")
+	submit(t, ctx, "backorders")
 	awaitGroup(t, ctx, "backorders")
 	must(t, in.proxy.Kill())
 	t.Run("a failed search says so, and ends", func(t *testing.T) {

@@ -67,7 +67,7 @@ function receive(message, isFirst) {
 
 /** Drops what earlier streams have sent, because the server may have restarted. */
 function forgetStream(first) {
-  if (connection === 'lost') {
+  if (connection !== 'live') {
     told = null;
     story.clear();
     if (!isPicked()) chosen = null;
@@ -381,7 +381,7 @@ matchMedia('(prefers-color-scheme: dark)').addEventListener('change', redraw);
 new ResizeObserver(() => requestAnimationFrame(redraw)).observe($('list'));   // by the next frame, the canvases know their new sizes
 setInterval(() => {                                          // sort again, unless the user is in the list
   if (connection !== 'live' || source.isWaiting) return;
-  if (Date.now() > retellAt) told = null;                    // a late acknowledgement may have been added to the story
+  if (Date.now() > retellAt && !state.outage.since) told = null;   // a late acknowledgement may have been added to the story
   if (!$('list').matches(':hover, :focus-within')) source.watch(query);
 }, 10_000);
 
