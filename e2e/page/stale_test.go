@@ -111,7 +111,7 @@ func fetchText(address string) string {
 	return string(body)
 }
 
-// restartWithoutJournal starts a killed proxy as a new pod would. Otherwise it would log some earlier events again.
+// restartWithoutJournal starts a killed proxy as a new pod would. Otherwise it could log earlier events again.
 func (in *incident) restartWithoutJournal() {
 	must(in.t, os.RemoveAll(filepath.Join(in.proxy.Dir, "state")))
 	must(in.t, in.proxy.Restart(in.t.Context()))

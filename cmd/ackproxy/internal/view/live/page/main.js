@@ -39,6 +39,7 @@ const source = server(receive, () => connect('lost'));
 function receive(message, isFirst) {
   skew = message.time - Date.now();
   if (isFirst) forgetStream(message);
+  if (message.open && !state.open) second = undefined;   // the texts around the grid are still those of an earlier window
   Object.assign(state, message);
   if (message.proxy) {
     $('cluster').textContent = message.proxy.cluster + (message.proxy.brokers ? `, ${plural(message.proxy.brokers, 'broker')}` : '');
