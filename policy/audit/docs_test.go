@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ackproxy/ackproxy/internal/wiring"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/audit/internal/join"
 	"github.com/ackproxy/ackproxy/policy/audit/internal/line"
@@ -87,7 +88,7 @@ func TestDocumentedWords(t *testing.T) {
 
 	words = append(append(append(words, policy.FailForward.String(), policy.FailRespond.String(),
 		policy.FailClose.String()), join.EditNames[:]...), line.CloseNames[1:]...)
-	words = append(append(words, line.LeaseReasons[:]...), join.AnomalyNames...)
+	words = append(append(words, wiring.LeaseReasons[:]...), join.AnomalyNames...)
 	for _, w := range words {
 		if !strings.Contains(text, "`"+w+"`") && !strings.Contains(text, "."+w+"`") {
 			t.Errorf("the page does not name %q", w)

@@ -57,6 +57,7 @@ type savedCandidate struct {
 	DeliveryCount int16         `json:"delivery_count"`
 	AcquiredAt    time.Time     `json:"acquired_at"`
 	Reason        letter.Reason `json:"reason"`
+	Cause         string        `json:"cause,omitempty"`
 	Message       string        `json:"message"`
 	Held          bool          `json:"held,omitempty"`          // the delivery had not ended
 	LimitUnknown  bool          `json:"limit_unknown,omitempty"` // it may not have been the last delivery
@@ -159,6 +160,7 @@ func (p *Policy) encodeCandidates() []byte {
 			DeliveryCount: first.DeliveryCount,
 			AcquiredAt:    r.acquiredAt.UTC(),
 			Reason:        first.Reason,
+			Cause:         first.Cause,
 			Message:       first.Message,
 			Held:          isHeld(r.candidate),
 			LimitUnknown:  first.LimitUnknown,
@@ -246,6 +248,7 @@ func (p *Policy) addSavedCandidate(saved *savedCandidate) error {
 			Offset:        saved.First,
 			DeliveryCount: saved.DeliveryCount,
 			Reason:        saved.Reason,
+			Cause:         saved.Cause,
 			Message:       saved.Message,
 			Time:          p.deps.Now(),
 		},

@@ -20,7 +20,7 @@ const (
 
 var _ policy.IntentObserver = (*Policy)(nil)
 
-// newDeliveredRange describes a delivery for the dead letters that it needs if it ends without an acknowledgement.
+// newDeliveredRange describes a delivery for the dead letters that it needs if it ends with the proxy.
 func (p *Policy) newDeliveredRange(d *policy.Delivery, a *policy.Acquisition) archivedRange {
 	delivered := archivedRange{
 		lastOffset:     a.Last,
@@ -35,12 +35,14 @@ func (p *Policy) newDeliveredRange(d *policy.Delivery, a *policy.Acquisition) ar
 			Offset:        a.First,
 			DeliveryCount: a.DeliveryCount,
 			Reason:        letter.LockExpiredAtLimit,
-			Message:       letter.MessageAtLimit,
+			Cause:         causeEndNotLogged,
+			Message:       messageEndNotLogged,
 			Time:          p.deps.Now(),
 		},
 	}
 
-	if d.Client != nil { // routing rules may choose the topic by it
+	if d.Client != nil {
+		delivered.firstLetter.ClientID = d.Client.ClientID
 		delivered.firstLetter.Principal = d.Client.Principal.Name
 	}
 	return delivered
@@ -109,7 +111,7 @@ func (p *Policy) trackAcknowledgedPartition(req *policy.Request, held *policy.He
 		TopicID:   held.TopicID,
 		Topic:     decided.Topic,
 		Partition: held.Partition,
-		Client:    &policy.Client{Principal: req.Principal},
+		Client:    &policy.Client{Principal: req.Principal, ClientID: string(req.ClientID)},
 	}
 
 	for _, piece := range decided.Pieces {

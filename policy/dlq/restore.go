@@ -67,6 +67,7 @@ func (r payloadRestorer) Restore(ctx context.Context, spooled *letter.Record) (*
 		API:           info.API,
 		AuditRef:      info.AuditRef,
 		Time:          info.Time,
+		Cause:         info.Cause,
 		LimitUnknown:  info.LimitUnknown,
 		Payload:       letter.Refetched,
 		Source:        record,

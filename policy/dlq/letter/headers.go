@@ -41,6 +41,9 @@ const (
 	HeaderAuditRef      = "ackproxy.audit.ref"
 )
 
+// headerCause has Letter.Cause.
+const headerCause = "ackproxy.dlq.cause"
+
 // The header of an uncertain dead letter, and its value.
 const (
 	headerUncertain = "ackproxy.dlq.uncertain"
@@ -104,7 +107,7 @@ var ackproxyHeaderNames = func() map[string]bool {
 	for _, n := range [...]string{
 		HeaderID, HeaderReason, HeaderHops, HeaderTime, HeaderTopicID, HeaderTimestamp, HeaderTimestampType,
 		HeaderMember, HeaderClientID,
-		HeaderPrincipal, HeaderPayload, HeaderMissing, HeaderAPI, HeaderAuditRef, HeaderVersion, headerUncertain,
+		HeaderPrincipal, HeaderPayload, HeaderMissing, HeaderAPI, HeaderAuditRef, HeaderVersion, headerUncertain, headerCause,
 		kipTopic, kipPartition, kipOffset, kipGroup, kipCount, kipMessage,
 		springTopic, springPartition, springOffset, springTimestamp, springTimestampType, springGroup, springMessage,
 		springException, springStackTrace,
@@ -241,6 +244,7 @@ func (l *Letter) addAckproxyHeaders(b *headerBuilder, hops int) {
 	b.addIfNotEmpty(HeaderMissing, missing)
 	b.addIfNotEmpty(HeaderAPI, l.API)
 	b.addIfNotEmpty(HeaderAuditRef, l.AuditRef)
+	b.addIfNotEmpty(headerCause, l.Cause)
 	if l.LimitUnknown {
 		b.addString(headerUncertain, uncertainLimit)
 	}

@@ -63,6 +63,8 @@ type Letter struct {
 	// LimitUnknown marks an uncertain dead letter: the group's delivery limit was not known, so the record may have
 	// been delivered again.
 	LimitUnknown bool
+	// Cause is the audit log's reason for the end of a last delivery without an acknowledgement, such as lock_timeout.
+	Cause string
 
 	Payload Payload
 	Missing string         // why the payload is Unavailable

@@ -31,6 +31,7 @@ type Info struct {
 	Timestamp     time.Time // the original record's time
 	AppendTime    bool      // Timestamp was set by the broker
 	LimitUnknown  bool      // see Letter
+	Cause         string    // see Letter
 
 	Member, ClientID, Principal, API, AuditRef string
 
@@ -175,6 +176,8 @@ func (i *Info) parseAckproxyHeader(key, text string) {
 		i.ID = text
 	case HeaderVersion:
 		i.Version = int(parseNonNegativeInt(text, 31, 0))
+	case headerCause:
+		i.Cause = text
 	case headerUncertain:
 		i.LimitUnknown = true
 	case HeaderReason:

@@ -3,20 +3,13 @@ package line
 import (
 	"slices"
 
+	"github.com/ackproxy/ackproxy/internal/wiring"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 	"github.com/ackproxy/ackproxy/policy/audit/internal/join"
 	"github.com/ackproxy/ackproxy/policy/audit/internal/record"
 	"github.com/ackproxy/ackproxy/policy/audit/internal/tally"
 )
-
-// LeaseReasons has the value of lease.reason for each policy.LapseReason.
-var LeaseReasons = [...]string{
-	policy.LockExpired: event.ReasonLockTimeout, policy.SessionClosed: event.ReasonSessionClosed,
-	policy.ConnectionClosed: event.ReasonConnectionClosed, policy.ProxyStopped: event.ReasonProxyStopped,
-	policy.Redelivered: event.ReasonRedelivered, policy.BrokerClosed: event.ReasonBrokerClosed,
-	policy.LeaderChanged: event.ReasonLeaderChanged,
-}
 
 // With these limits, a line about leases stays below MaxLine even with the longest ranges and names.
 const (
@@ -65,7 +58,7 @@ func (f *Formatter) writeAcquireOrLapseEvents() {
 		}
 	}
 
-	e.reason = LeaseReasons[l.Reason]
+	e.reason = wiring.LeaseReasons[l.Reason]
 	e.typ = tally.LeaseLapsed
 	e.ranges = lapsed
 	f.writeLeaseEvent(&e)

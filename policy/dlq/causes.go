@@ -1,0 +1,32 @@
+package dlq
+
+import (
+	"github.com/ackproxy/ackproxy/internal/wiring"
+	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/policy/dlq/letter"
+)
+
+// A delivery that ends with its proxy has no reason in the audit log. This is the cause that report gives it.
+const (
+	causeEndNotLogged   = "end_not_logged"
+	messageEndNotLogged = letter.MessageAtLimit + " The proxy was killed during the last attempt."
+)
+
+// lapseMessages say in words how a last delivery has ended.
+var lapseMessages = map[policy.LapseReason]string{
+	policy.LockExpired:      "The lock of the last attempt expired: the consumer hung, or was too slow.",
+	policy.SessionClosed:    "The consumer closed its session during the last attempt.",
+	policy.ConnectionClosed: "The consumer's connection closed during the last attempt, as after a crash.",
+	policy.ProxyStopped:     "The proxy stopped during the last attempt.",
+	policy.BrokerClosed:     "The broker closed the connection during the last attempt.",
+	policy.LeaderChanged:    "The partition's leader changed during the last attempt.",
+}
+
+// describeLapse returns the cause and the message of a dead letter.
+func describeLapse(why policy.LapseReason) (cause, message string) {
+	words, isKnown := lapseMessages[why]
+	if !isKnown { // a plugin's proxy may be newer
+		return "", letter.MessageAtLimit
+	}
+	return wiring.LeaseReasons[why], letter.MessageAtLimit + " " + words
+}
