@@ -82,7 +82,9 @@ func severalGroups(f *dlqFixture) {
 	retry := &dlqFixture{T: f.T, ctx: f.ctx, cluster: f.cluster, proxy: f.proxy, topic: f.topic + ".retry"}
 	retry.id = f.create(retry.topic)
 	f.redrive("--to "+retry.topic, 1, "No group reads "+retry.topic)
-	retry.join("retrier")
+	retrier := retry.join("retrier") // it stops before it has had a record
+	_, err = retrier.Ask(&kmsg.ShareGroupHeartbeatRequest{Version: 1, GroupID: retrier.Group, MemberID: retrier.ID, MemberEpoch: -1})
+	f.must(err)
 	f.redrive("--to "+retry.topic, 0, "(1 to "+retry.topic)
 
 	for _, flags := range []string{"--ignore-groups --dry-run", "--ignore-groups"} {

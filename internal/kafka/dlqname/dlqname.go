@@ -10,6 +10,7 @@ import (
 
 var (
 	placeholders = strings.NewReplacer("{topic}", "?*", "{group}", "?*")
+	legal        = regexp.MustCompile(`^[\w.-]{1,249}$`)
 	// shortened matches a name that was cut to Kafka's maximum of 249 bytes, and ends with a hash.
 	shortened = regexp.MustCompile(`^.{232}-[0-9a-f]{16}$`)
 )
@@ -17,7 +18,22 @@ var (
 // Scheme is how a DLQ policy names its topics.
 type Scheme struct {
 	Prefix    string   // allowed_prefix
-	Templates []string // the configured names, with {topic} and {group}; they count only if Prefix is empty
+	Templates []string // the configured names, with {topic} and {group}; they match only if Prefix is empty
+}
+
+// Default is the scheme of a policy without settings.
+var Default = Scheme{Prefix: "dlq.", Templates: []string{"dlq.{topic}"}}
+
+// UsualTopics returns the names that the templates give the dead letters of a group and a topic. It leaves out
+// patterns, and names that the policy would have to change.
+func (s Scheme) UsualTopics(group, topic string) (names []string) {
+	for _, template := range s.Templates {
+		name := strings.NewReplacer("{topic}", topic, "{group}", group).Replace(template)
+		if legal.MatchString(name) {
+			names = append(names, name)
+		}
+	}
+	return names
 }
 
 // Matches reports whether the policy may write dead letters to a topic. An application's topic can match too.

@@ -3,8 +3,10 @@ package redrive
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 	"unique"
 
@@ -12,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/ackproxy/ackproxy/internal/kafka/kafkaread"
+	"github.com/ackproxy/ackproxy/internal/util/username"
 	"github.com/ackproxy/ackproxy/policy/dlq/internal/history"
 	"github.com/ackproxy/ackproxy/policy/dlq/letter"
 )
@@ -24,6 +27,7 @@ type DiscardOptions struct {
 	Reread string // the source topic that has the keys and headers that dead letters lack; may be empty
 	DryRun bool
 	User   string // recorded in the history as the person who has discarded the records; may be empty
+	Note   string // why; one line of at most 500 bytes, or empty
 
 	Progress func(done, total int64) // called with offsets of the dead-letter topic; may be nil
 	Warn     func(string)            // may be nil
@@ -50,12 +54,27 @@ func Discard(ctx context.Context, o DiscardOptions) (DiscardResult, error) {
 	if o.Warn == nil {
 		o.Warn = func(string) {}
 	}
+	if err := o.Validate(); err != nil {
+		return DiscardResult{Topic: o.Topic, DryRun: o.DryRun}, err
+	}
+
 	d := discarder{DiscardOptions: o, now: time.Now(), result: DiscardResult{Topic: o.Topic, DryRun: o.DryRun}}
 	err := d.discardAll(ctx)
 	if d.replayed > 0 {
 		o.Warn(fmt.Sprintf("records that were already replayed: %d (a discard does not take their copies back)", d.replayed))
 	}
 	return d.result, err
+}
+
+// Validate returns an error if the history could not keep the note as it is. Discard calls it.
+func (o *DiscardOptions) Validate() error {
+	if len(o.Note) > history.MaxNoteBytes {
+		return fmt.Errorf("--note has %d bytes (write at most %d)", len(o.Note), history.MaxNoteBytes)
+	}
+	if username.CleanText(o.Note, history.MaxNoteBytes) != strings.TrimSpace(o.Note) {
+		return errors.New("--note has a line break, a tab or another unprintable character (write one line of text)")
+	}
+	return nil
 }
 
 // discarder is the state of one call of Discard.
@@ -68,8 +87,7 @@ type discarder struct {
 	history *historyLog
 	pending []history.Entry // entries that are not written yet
 
-	replays  pastReplays
-	replayed int // discarded records that are in replays
+	replayed int // discarded records that were replayed before
 
 	unchecked []*deadLetter // dead letters whose record must be checked in the topic Reread
 }
@@ -86,7 +104,7 @@ func (d *discarder) discardAll(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	if err := d.readHistory(ctx); err != nil {
+	if err := d.readHistory(ctx, deadLetters); err != nil {
 		return err
 	}
 
@@ -107,7 +125,7 @@ func (d *discarder) discardAll(ctx context.Context) (err error) {
 	return d.writePendingEntries(ctx)
 }
 
-func (d *discarder) readHistory(ctx context.Context) (err error) {
+func (d *discarder) readHistory(ctx context.Context, deadLetters partitionSpans) (err error) {
 	d.catalog, err = newCatalog(ctx, d.client)
 	if err != nil {
 		return err
@@ -127,11 +145,11 @@ func (d *discarder) readHistory(ctx context.Context) (err error) {
 
 	d.history = log
 	log.loadConfigs(ctx)
-	d.replays = newPastReplays()
-	return log.readToEnd(ctx, false, func(entry *history.Entry) {
-		d.catalog.addHistoryEntry(entry)
-		d.replays.addHistoryEntry(entry)
-	})
+	d.catalog.trackReplays()
+	if err := d.catalog.keepSourceTopicsOf(ctx, log, deadLetters); err != nil {
+		return err
+	}
+	return log.readToEnd(ctx, false, d.catalog.addHistoryEntry)
 }
 
 func (d *discarder) countAndDiscardIfSelected(rec *kgo.Record) {
@@ -152,7 +170,7 @@ func (d *discarder) queueDiscardEntry(dead *deadLetter) {
 		d.result.Duplicates++
 		return
 	}
-	if targets, _ := d.replays.find(dead.source); len(targets) > 0 {
+	if targets, _ := d.catalog.replays.find(dead.source); len(targets) > 0 {
 		d.replayed++
 	}
 
@@ -161,6 +179,7 @@ func (d *discarder) queueDiscardEntry(dead *deadLetter) {
 	entry.Target = ""
 	entry.IsExact = true
 	entry.User = d.User
+	entry.Note = strings.TrimSpace(d.Note)
 	entry.Group = dead.Group
 	entry.Value = cmp.Or(dead.Time, d.now).UnixMilli()
 	d.catalog.addDiscard(&entry)
@@ -197,10 +216,11 @@ type discardKey struct {
 
 // discardEntry is a history entry of the kind Discarded.
 type discardEntry struct {
-	group, topicID, user unique.Handle[string]
-	checksum             uint32
-	isExact              bool
-	failedAt             int64 // milliseconds since 1970
+	group, topicID unique.Handle[string]
+	user, note     unique.Handle[string]
+	checksum       uint32
+	isExact        bool
+	failedAt       int64 // milliseconds since 1970
 }
 
 func newDiscardKey(entry *history.Entry) discardKey {
@@ -213,6 +233,7 @@ func (c *catalog) addDiscard(entry *history.Entry) {
 		group:    unique.Make(entry.Group),
 		topicID:  unique.Make(entry.TopicID),
 		user:     unique.Make(entry.User),
+		note:     unique.Make(entry.Note),
 		checksum: entry.Checksum,
 		isExact:  entry.IsExact,
 		failedAt: entry.Value,

@@ -61,7 +61,7 @@ var numberFilterFields = map[string]func(*letter.Info) int64{
 
 // Keys returns the keys that a filter can use.
 func Keys() []string {
-	keys := []string{"older", "newer", "template", headerPrefix + "NAME"}
+	keys := []string{"older", "newer", "template", "state", headerPrefix + "NAME"}
 	for k := range textFilterFields {
 		keys = append(keys, k)
 	}
@@ -73,8 +73,8 @@ func Keys() []string {
 }
 
 // ParseFilter reads conditions of the form key=value. A dead letter must meet all of them. Text values are patterns
-// with *, ? and [a-z], and must match the whole text. template takes a Row.Template, and is no pattern. older and newer
-// take a duration such as 90m or 36h, counted from when the record was dead-lettered. key.in=a,b takes several values,
+// with *, ? and [a-z], and must match the whole text. template takes a Row.Template, and state a Letter.State. older and
+// newer take a duration such as 90m or 36h, counted from when the record was dead-lettered. key.in=a,b takes several values,
 // as a line of CSV, of which one must match. header.NAME matches the value of any header with that name. key!=value
 // selects what key=value does not select. Conditions that no dead letter can meet are an error. All errors are joined.
 func ParseFilter(conditions []string) (Filter, error) {
@@ -180,6 +180,12 @@ func parseValueMatcher(key, value string) (matcher, error) {
 			return h.Key == name && (value == string(h.Value) || matchesGlob(value, string(h.Value)))
 		}
 		return func(dead *deadLetter, _ time.Time) bool { return slices.ContainsFunc(dead.headers, matchesHeader) }, nil
+	}
+	if key == "state" {
+		if !slices.Contains(states, value) {
+			return nil, fmt.Errorf("there is no state %q (write one of %s)", value, strings.Join(states, ", "))
+		}
+		return func(dead *deadLetter, _ time.Time) bool { return dead.state() == value }, nil
 	}
 	if key == "template" {
 		return func(dead *deadLetter, _ time.Time) bool { return messageTemplate(dead.Message) == value }, nil

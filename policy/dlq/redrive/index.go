@@ -71,6 +71,13 @@ func (i *recordIndex) lookupState(entry *history.Entry) (key indexKey, state rec
 	}
 }
 
+// add stores the record that entry names, and reports whether it is new.
+func (i *recordIndex) add(entry *history.Entry) (key indexKey, isNew bool) {
+	key, state, found := i.lookupState(entry)
+	i.states[key] = state
+	return key, !found
+}
+
 // nextProbeSlot returns the next slot to probe. After a few records at one position, the sequence depends on the
 // record, so that a tool that writes the same offset into all its dead letters does not make the search quadratic.
 func nextProbeSlot(slot uint32, probes int, id, checksum uint32) uint32 {

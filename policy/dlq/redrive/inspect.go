@@ -16,6 +16,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/internal/kafka/kafkaread"
 	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/policy/dlq/internal/history"
 	"github.com/ackproxy/ackproxy/policy/dlq/letter"
 )
 
@@ -59,6 +60,13 @@ type Row struct {
 
 	// Uncertain counts the uncertain dead letters whose record was neither replayed, discarded nor accepted.
 	Uncertain int `json:"uncertain"`
+
+	// Open counts the records with an open dead letter, or is -1 if that is not known. A record of a group counts once,
+	// in the row of its first open dead letter. The commands print it only if it is known.
+	Open       int       `json:"-"`
+	OldestOpen time.Time `json:"oldest_open,omitzero"` // when the oldest of these records was dead-lettered
+	// OldestOpenWritten is the earliest Kafka timestamp of these dead letters, from which retention counts.
+	OldestOpenWritten time.Time `json:"-"`
 }
 
 // Letter is one dead letter.
@@ -99,12 +107,25 @@ type Letter struct {
 
 	// Uncertain says that the group's delivery limit was not known, so that the record may have been delivered again.
 	Uncertain bool `json:"uncertain"`
+
+	// State is open, replayed, discarded or accepted. It is empty if the history was not read.
+	State string `json:"state,omitempty"`
+	// Cause says how the last delivery has ended, if it had no acknowledgement.
+	Cause       string `json:"cause,omitempty"`
+	DiscardNote string `json:"discard_note,omitempty"`
+	// Copies has the records that replays have written, as TOPIC/PARTITION/OFFSET, separated by commas.
+	Copies string `json:"copies,omitempty"`
+
+	source    history.Entry
+	writtenAt time.Time
 }
 
 // Summary counts dead letters.
 type Summary struct {
 	Others int // records that are not dead letters
 	rows   map[Row]*rowTotals
+
+	openRecords *recordIndex // with the group and the place as the target
 
 	message, template string // cached from the latest dead letter, because the next often has the same message
 }
@@ -127,6 +148,7 @@ func (s *Summary) Add(r Letter, isDeadLetter bool) {
 	}
 	if s.rows == nil {
 		s.rows = make(map[Row]*rowTotals)
+		s.openRecords = newRecordIndex()
 	}
 
 	key := Row{
@@ -159,6 +181,7 @@ func (s *Summary) Add(r Letter, isDeadLetter bool) {
 	}
 
 	totals.Letters++
+	s.countIfOpen(&r, totals)
 	if r.Accepted {
 		totals.Accepted++
 	}
@@ -194,6 +217,25 @@ func (s *Summary) Add(r Letter, isDeadLetter bool) {
 	}
 	if r.Time.After(totals.Newest) {
 		totals.Newest = r.Time
+	}
+}
+
+// countIfOpen takes a dead letter in a spool for open, because nobody can replay or discard it yet.
+func (s *Summary) countIfOpen(l *Letter, totals *rowTotals) {
+	if l.State == "" && l.Where != InSpool {
+		totals.Open = -1
+		return
+	}
+	if l.Where != InSpool && !l.IsOpen() {
+		return
+	}
+
+	record := l.source
+	record.Target = string(l.Where) + " " + l.Group
+	if _, isNew := s.openRecords.add(&record); isNew {
+		totals.Open++
+		totals.OldestOpen = earlier(totals.OldestOpen, l.Time)
+		totals.OldestOpenWritten = earlier(totals.OldestOpenWritten, l.writtenAt)
 	}
 }
 

@@ -125,7 +125,7 @@ func (r *sourceReplayer) addReferencesForRange(listed *Range) {
 		dead.source.Offset = dead.Offset
 		dead.ID = "" // or the catalog would keep the id of the previous offset
 		dead.ID = r.catalog.deadLetterID(&dead)
-		r.catalog.setAcceptedAndDiscarded(&dead)
+		r.catalog.setHistory(&dead)
 		dead.acceptedLate = dead.acceptedLate || cause == "accepted_late"
 
 		switch {

@@ -23,11 +23,10 @@ func newPastReplays() pastReplays {
 }
 
 func (p pastReplays) addHistoryEntry(entry *history.Entry) {
-	if entry.Kind != history.Replayed {
+	if entry.Kind != history.Replayed || p.index == nil {
 		return
 	}
-	key, state, _ := p.index.lookupState(entry)
-	p.index.states[key] = state
+	key, _ := p.index.add(entry)
 	if entry.User == "" {
 		delete(p.users, key)
 	} else {

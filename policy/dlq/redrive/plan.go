@@ -17,7 +17,7 @@ import (
 // planReplay finds out which source records the dead letters stand for, and which of them were replayed. It reads the
 // history twice, so that memory depends on the dead letters to read, and not on all that were ever replayed.
 func (r *redriver) planReplay(ctx context.Context, spans partitionSpans) error {
-	if err := r.loadCatalog(ctx); err != nil {
+	if err := r.loadCatalog(ctx, spans); err != nil {
 		return err
 	}
 	if err := r.adoptLegacyPositions(ctx, spans); err != nil {
@@ -38,7 +38,8 @@ func (r *redriver) planReplay(ctx context.Context, spans partitionSpans) error {
 }
 
 // loadCatalog reads the topics, and what the history says about single dead letters. It does so once in a run.
-func (r *redriver) loadCatalog(ctx context.Context) (err error) {
+// deadLetters has all that the run will read, or is nil for all of Options.Topic.
+func (r *redriver) loadCatalog(ctx context.Context, deadLetters partitionSpans) (err error) {
 	if r.catalog != nil {
 		return nil
 	}
@@ -47,6 +48,25 @@ func (r *redriver) loadCatalog(ctx context.Context) (err error) {
 	}
 	if err := r.openHistory(ctx); err != nil {
 		return err
+	}
+	if r.Filter.NeedsHistory() {
+		if r.historyDenied && !r.history.readable {
+			return historyRequiredError("--filter state", kerr.TopicAuthorizationFailed)
+		}
+		r.catalog.trackReplays()
+	}
+
+	if deadLetters == nil && r.Topic != "" {
+		if deadLetters, err = listSpans(ctx, r.client, r.Topic, nil); err != nil {
+			return err
+		}
+	}
+	if err := r.catalog.keepSourceTopicsOf(ctx, r.history, deadLetters); err != nil {
+		return err
+	}
+	r.catalog.keepSourceTopic(r.Reread, "")
+	for i := range r.Records {
+		r.catalog.keepSourceTopic(r.Records[i].Topic, r.Records[i].TopicID)
 	}
 
 	return r.history.readToEnd(ctx, !r.DryRun, func(entry *history.Entry) {

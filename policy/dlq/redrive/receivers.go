@@ -42,6 +42,8 @@ func (f failedGroups) groupBit(topic, group string) uint16 {
 type topicReaders struct {
 	byTopic     map[string][]string // sorted
 	hiddenCause string              // why further groups may read them; empty: there are no others
+
+	hasOtherDLQTopics, hasIdleGroups bool // what askBeforeRefusing has added
 }
 
 // loadReaders queries the brokers once for each plan.

@@ -160,3 +160,20 @@ func TestRereadChecksWhoReceivesTheRecord(t *testing.T) {
 	failIn("mail")
 	returns(t, 1, fromDLQ, "group=billing")
 }
+
+func TestFailureInAnotherDLQTopicCounts(t *testing.T) {
+	t.Parallel()
+	opts, client := brokers(t, "orders", "dlq.orders", "dlq.mail")
+	commitOffset(t, client, "billing", "orders")
+	commitOffset(t, client, "mail", "orders")
+	ofMail := dead(0, func(l *letter.Letter) { l.Group = "mail" })
+	ofMail.Topic = "dlq.mail"
+	put(t, client, dead(0, nil), dead(3, nil), ofMail)
+
+	result, err := Run(t.Context(), Options{
+		Client: opts, Topic: "dlq.orders", IsDLQTopic: func(topic string) bool { return strings.HasPrefix(topic, "dlq.") },
+	})
+	if got := values(all(t, opts, "orders")); err != nil || got != "0" || result.Skipped.OtherGroups != 1 {
+		t.Errorf("got the copies %q, %+v, %v; want only the record that has failed in both groups", got, result, err)
+	}
+}

@@ -27,6 +27,7 @@ type Replay struct {
 	NoRecord int64
 	// DiscardedFor, if it is set, says instead that this group needs no replay of a record that failed at Time.
 	DiscardedFor string
+	Note         string // why it was discarded; may be empty
 }
 
 func newReplay(entry *history.Entry) Replay {
@@ -38,6 +39,7 @@ func newReplay(entry *history.Entry) Replay {
 		replay.Time = time.UnixMilli(entry.Value)
 	case history.Discarded:
 		replay.DiscardedFor = entry.Group
+		replay.Note = entry.Note
 		replay.Time = time.UnixMilli(entry.Value)
 	case history.NoRecord:
 		replay.NoRecord = entry.Value
@@ -52,6 +54,15 @@ const firstContactTimeout = 10 * time.Second
 // Target. A cluster without the history topic has none. It is an error if the user may not read the history. warn is
 // called with what is missing from the history.
 func ReadReplays(ctx context.Context, opts []kgo.Opt, each func(Replay), warn func(string)) error {
+	return readHistory(ctx, opts, func(entry *history.Entry) {
+		replay := newReplay(entry)
+		if entry.Kind == history.Replayed || replay.DiscardedFor != "" || replay.NoRecord > 0 {
+			each(replay)
+		}
+	}, warn)
+}
+
+func readHistory(ctx context.Context, opts []kgo.Opt, each func(*history.Entry), warn func(string)) error {
 	client, err := kafkaread.NewClient(opts)
 	if err != nil {
 		return err
@@ -70,11 +81,6 @@ func ReadReplays(ctx context.Context, opts []kgo.Opt, each func(Replay), warn fu
 	}
 
 	log.topic.SkipOffline()
-	err = log.readToEnd(ctx, false, func(entry *history.Entry) {
-		replay := newReplay(entry)
-		if entry.Kind == history.Replayed || replay.DiscardedFor != "" || replay.NoRecord > 0 {
-			each(replay)
-		}
-	})
+	err = log.readToEnd(ctx, false, each)
 	return cmp.Or(err, log.topic.Unread())
 }

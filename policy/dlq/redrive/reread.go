@@ -90,7 +90,7 @@ func (r *sourceReplayer) planReferences(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := r.loadCatalog(ctx); err != nil {
+	if err := r.loadCatalog(ctx, nil); err != nil {
 		return err
 	}
 	if err := r.collectReferences(ctx); err != nil {

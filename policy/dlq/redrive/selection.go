@@ -117,6 +117,9 @@ func (r *redriver) countOrSelectDeadLetter(ctx context.Context, sel *replayBatch
 	switch counts := &sel.counts; {
 	case !shouldReplay && !r.Filter.matchesDeadLetter(dead, r.now):
 		counts.Filtered++
+		if _, held := r.heldOffsets[dead.record.Partition]; !held && r.Filter.maySelectLater() && r.history.writable {
+			r.heldOffsets[dead.record.Partition] = dead.record.Offset
+		}
 	case !shouldReplay && r.isCancelledByAccept(dead):
 		counts.Accepted++
 	case !shouldReplay && !r.needsReplay(dead):
@@ -154,6 +157,7 @@ func (r *redriver) selectIfTargetAccepts(ctx context.Context, sel *replayBatch, 
 	if err := r.loadReaders(ctx); err != nil {
 		return err
 	}
+	r.askBeforeRefusing(ctx, dead, key)
 	repeating := r.findRepeatingGroups(dead, r.index.states[key].groupBits)
 	if r.skipIfWrongGroupsReceive(counts, dead, repeating) {
 		return nil

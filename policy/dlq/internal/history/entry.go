@@ -63,11 +63,19 @@ type Entry struct {
 	IsExact bool
 	// User is who has replayed or discarded the record, as the writer claims. It may be empty.
 	User string
+	// Note is why the user has discarded the record. It may be empty.
+	Note string
+	// Originals is set for Copies since 0.16.0.
+	Originals Originals
 }
+
+// MaxNoteBytes is the length of the longest note.
+const MaxNoteBytes = 500
 
 const (
 	exactHeader = "ackproxy.exact"
 	userHeader  = "ackproxy.user"
+	noteHeader  = "ackproxy.note"
 )
 
 const version = 1
@@ -87,6 +95,13 @@ func (e *Entry) Record() *kgo.Record {
 	}
 	if user := username.Clean(e.User); user != "" {
 		record.Headers = append(record.Headers, kgo.RecordHeader{Key: userHeader, Value: []byte(user)})
+	}
+	if e.Note != "" {
+		record.Headers = append(record.Headers, kgo.RecordHeader{Key: noteHeader, Value: []byte(e.Note)})
+	}
+	if e.Originals.Topic != "" {
+		record.Headers = append(record.Headers,
+			kgo.RecordHeader{Key: originalsHeader, Value: []byte(e.Originals.format())})
 	}
 	return record
 }
@@ -118,6 +133,8 @@ func Parse(r *kgo.Record) (Entry, error) {
 		Value:     value,
 		IsExact:   headerValue(r, exactHeader) == "true",
 		User:      username.Clean(headerValue(r, userHeader)),
+		Note:      username.CleanText(headerValue(r, noteHeader), MaxNoteBytes),
+		Originals: parseOriginals(headerValue(r, originalsHeader)),
 	}, cmp.Or(err1, err2, err3, err4)
 }
 

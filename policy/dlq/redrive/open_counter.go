@@ -1,0 +1,381 @@
+package redrive
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/ackproxy/ackproxy/internal/kafka/kafkaread"
+	"github.com/ackproxy/ackproxy/policy/dlq/internal/history"
+)
+
+// OpenCounter counts the open dead letters of a cluster: those whose record was neither replayed, discarded nor
+// accepted later. Each Count reads only the new dead letters. Set the fields before the first call, and call Close.
+// It is not safe for concurrent use.
+type OpenCounter struct {
+	Client       []kgo.Opt
+	IsDLQTopic   func(topic string) bool
+	SelectsGroup func(group string) bool // nil selects all
+
+	client  *kafkaread.Client
+	catalog *catalog
+	history *historyLog // nil: it must be read from its start
+
+	partitions map[dlqPartition]*followedPartition
+	starts     []int64 // by the number of a followedPartition: the first offset that retention has left
+	open       map[groupPartition]*openLetters
+	isHidden   map[string]bool // by expected topic: whether the user may not see it
+}
+
+type dlqPartition struct {
+	topicID   kadm.TopicID
+	partition int32
+}
+
+type followedPartition struct {
+	number int32
+	next   int64
+}
+
+// OpenCount has the open dead letters of a group and a source topic. A record counts once.
+type OpenCount struct {
+	Group  string    `json:"group"` // empty for dead letters that name no group, such as Kafka Connect's
+	Topic  string    `json:"topic"`
+	Open   int64     `json:"open"`
+	Oldest time.Time `json:"oldest_open,omitzero"`
+}
+
+// OpenCounts is the result of a count.
+type OpenCounts struct {
+	Counts []OpenCount // sorted; a group and topic that has had no dead letter is missing
+	Topics []string    // the dead-letter topics that were found
+	// Denied has the dead-letter topics that the user may not read. The brokers also refuse names that do not exist.
+	Denied []string
+	// IsCut says that the time has run out, so that there may be more open dead letters.
+	IsCut bool
+}
+
+// Close closes the connections.
+func (c *OpenCounter) Close() {
+	if c.client != nil {
+		c.client.Close()
+	}
+}
+
+// Count brings the counts up to date. expected has names of dead-letter topics that may exist. These are read first,
+// and Count tells whether the brokers hide them. It reads no more dead letters from readUntil on, unless that is zero.
+// After an error, nothing is known.
+func (c *OpenCounter) Count(ctx context.Context, expected []string, readUntil time.Time) (OpenCounts, error) {
+	if err := c.connect(); err != nil {
+		return OpenCounts{}, err
+	}
+
+	topics, err := kadm.NewClient(c.client.Client).ListTopics(ctx)
+	if err != nil {
+		return OpenCounts{}, fmt.Errorf("list the topics: %w", err)
+	}
+	c.catalog.setTopics(topics)
+
+	var result OpenCounts
+	if result.Denied, err = c.findHiddenTopics(ctx, expected, topics); err != nil {
+		return OpenCounts{}, err
+	}
+
+	names := slices.DeleteFunc(topics.Names(), func(name string) bool {
+		return name == history.Topic || !c.IsDLQTopic(name)
+	})
+	isUnexpected := func(name string) bool { return !slices.Contains(expected, name) }
+	names = slices.Concat(slices.DeleteFunc(slices.Clone(names), isUnexpected),
+		slices.DeleteFunc(names, func(name string) bool { return !isUnexpected(name) }))
+	result.Topics = names
+
+	if err := c.readNewLetters(ctx, topics, names, readUntil, &result); err != nil {
+		return OpenCounts{}, err
+	}
+	if len(c.open) > 0 { // after the dead letters, so that none is called open whose entry exists
+		if err := c.readNewHistory(ctx, topics[history.Topic].ID); err != nil {
+			return OpenCounts{}, err
+		}
+	}
+
+	result.Counts = c.sumCounts()
+	return result, nil
+}
+
+func (c *OpenCounter) connect() (err error) {
+	if c.client != nil {
+		return nil
+	}
+	c.client, err = kafkaread.NewClient(c.Client)
+	c.catalog = newEmptyCatalog()
+	c.catalog.sourceTopics = map[string]bool{}
+	c.catalog.trackReplays()
+	c.partitions = map[dlqPartition]*followedPartition{}
+	c.open = map[groupPartition]*openLetters{}
+	c.isHidden = map[string]bool{}
+	return err
+}
+
+// findHiddenTopics asks for each name once, because brokers log every refusal.
+func (c *OpenCounter) findHiddenTopics(
+	ctx context.Context,
+	expected []string,
+	visible kadm.TopicDetails,
+) (hidden []string, err error) {
+	unchecked := slices.DeleteFunc(slices.Clone(expected), func(name string) bool {
+		_, isChecked := c.isHidden[name]
+		return isChecked || visible.Has(name)
+	})
+	if len(unchecked) > 0 {
+		errs, err := describeTopicErrors(ctx, c.client.Client, unchecked)
+		if err != nil {
+			return nil, fmt.Errorf("describe the dead-letter topics: %w", err)
+		}
+		for name, err := range errs {
+			c.isHidden[name] = errors.Is(err, kerr.TopicAuthorizationFailed)
+		}
+	}
+
+	for _, name := range expected {
+		if c.isHidden[name] && !visible.Has(name) && !slices.Contains(hidden, name) {
+			hidden = append(hidden, name)
+		}
+	}
+	return hidden, nil
+}
+
+// readNewLetters notes in result what it could not read.
+func (c *OpenCounter) readNewLetters(
+	ctx context.Context,
+	topics kadm.TopicDetails,
+	names []string,
+	readUntil time.Time,
+	result *OpenCounts,
+) (err error) {
+	var starts, ends kadm.ListedOffsets
+	if len(names) > 0 { // no name would mean all topics
+		admin := kadm.NewClient(c.client.Client)
+		if starts, err = admin.ListStartOffsets(ctx, names...); err == nil {
+			ends, err = admin.ListCommittedOffsets(ctx, names...)
+		}
+		if err = cmp.Or(err, starts.Error(), ends.Error()); err != nil {
+			return fmt.Errorf("list the offsets of the dead-letter topics: %w", err)
+		}
+	}
+
+	present := map[dlqPartition]bool{}
+	for _, name := range names {
+		for partition, end := range ends[name] {
+			key := dlqPartition{topicID: topics[name].ID, partition: partition}
+			present[key] = true
+			c.followPartition(key, starts[name][partition].Offset, end.Offset)
+		}
+
+		err := c.readTopic(ctx, name, topics[name].ID, ends[name], readUntil)
+		switch {
+		case errors.Is(err, kerr.TopicAuthorizationFailed):
+			result.Denied = append(result.Denied, name)
+		case errors.Is(err, errTimeIsUp):
+			result.IsCut = true
+		case err != nil:
+			return fmt.Errorf("read %s: %w", name, err)
+		}
+	}
+
+	for key := range c.partitions {
+		if !present[key] {
+			c.forgetPartition(key)
+		}
+	}
+	return nil
+}
+
+var errTimeIsUp = errors.New("the time for reading is up")
+
+// followPartition applies the present offsets of a partition.
+func (c *OpenCounter) followPartition(key dlqPartition, start, end int64) {
+	if followed := c.partitions[key]; followed != nil && followed.next > end { // the log was truncated
+		c.forgetPartition(key)
+	}
+	if c.partitions[key] == nil {
+		c.partitions[key] = &followedPartition{number: int32(len(c.starts))}
+		c.starts = append(c.starts, start)
+	}
+
+	followed := c.partitions[key]
+	followed.next = max(followed.next, start)
+	c.setStart(followed, start)
+}
+
+func (c *OpenCounter) forgetPartition(key dlqPartition) {
+	c.setStart(c.partitions[key], c.partitions[key].next)
+	delete(c.partitions, key)
+}
+
+func (c *OpenCounter) setStart(followed *followedPartition, start int64) {
+	if start > c.starts[followed.number] {
+		c.starts[followed.number] = start
+		c.markAllChanged()
+	}
+}
+
+func (c *OpenCounter) markAllChanged() {
+	for _, letters := range c.open {
+		letters.hasChanged = true
+	}
+}
+
+func (c *OpenCounter) readTopic(
+	ctx context.Context,
+	name string,
+	id kadm.TopicID,
+	ends map[int32]kadm.ListedOffset,
+	readUntil time.Time,
+) (err error) {
+	isTimeUp := func() bool { return !readUntil.IsZero() && time.Now().After(readUntil) }
+	var topic *kafkaread.Topic
+	for partition, end := range ends {
+		followed := c.partitions[dlqPartition{topicID: id, partition: partition}]
+		if followed.next >= end.Offset {
+			continue
+		}
+		if topic == nil && !isTimeUp() {
+			if topic, err = c.client.Describe(ctx, name); err != nil {
+				return err
+			}
+		}
+		if isTimeUp() {
+			return errTimeIsUp
+		}
+
+		cursor := newReadCommittedCursor(c.client, topic, partition, followed.next, end.Offset)
+		cursor.MaxBytes = kafkaread.DefaultMaxBytes // large fetches would take more memory than the counts
+		for cursor.Next < cursor.End {
+			if isTimeUp() {
+				return errTimeIsUp
+			}
+			records, err := cursor.Read(ctx)
+			if err != nil {
+				return err
+			}
+			for _, record := range records {
+				c.addLetter(record, followed)
+			}
+			followed.next = cursor.Next
+		}
+	}
+	return nil
+}
+
+func (c *OpenCounter) addLetter(record *kgo.Record, followed *followedPartition) {
+	dead := c.catalog.parseDeadLetter(record, "")
+	if dead == nil || (c.SelectsGroup != nil && !c.SelectsGroup(dead.Group)) {
+		return
+	}
+
+	source := &dead.source
+	if c.catalog.keepSourceTopic(strings.Clone(source.Topic), source.TopicID) {
+		c.history = nil // its entries about this topic were passed over
+	}
+
+	key := groupPartition{
+		group:          dead.Group,
+		topicPartition: topicPartition{topic: source.Topic, partition: source.Partition},
+		part:           source.Offset % partsPerPartition,
+	}
+	if c.open[key] == nil {
+		c.open[key.cloneNames()] = new(openLetters)
+	}
+	c.open[key].add(dead, followed.number)
+}
+
+// readNewHistory reads up to an open transaction, because a redrive's entries count only after its commit. topicID is
+// zero if the history is missing or hidden.
+func (c *OpenCounter) readNewHistory(ctx context.Context, topicID kadm.TopicID) error {
+	if c.history == nil || !c.history.readable || c.history.topic.ID != topicID {
+		log, denied, err := openHistory(ctx, c.client, "", func(string) {})
+		if denied != nil {
+			return fmt.Errorf("%w: allow Read on the topic %s", kerr.TopicAuthorizationFailed, history.Topic)
+		}
+		if err != nil {
+			return err
+		}
+		c.history = log
+	}
+	if !c.history.readable { // it does not exist yet
+		return nil
+	}
+
+	ends, err := c.client.Offsets(ctx, c.history.topic, kafkaread.StableEnd)
+	if err != nil {
+		return fmt.Errorf("topic %s: %w", history.Topic, err)
+	}
+
+	hasNewEntries := false
+	defer func() {
+		if hasNewEntries {
+			c.markAllChanged()
+		}
+	}()
+	return c.history.readUntilOffset(ctx, ends[0], otherCommitTimeout, func(entry *history.Entry) {
+		if entry.Kind != history.Copies && c.catalog.keeps(entry) {
+			entry.User = ""
+			entry.Note = ""
+			c.catalog.addHistoryEntry(entry)
+			hasNewEntries = true
+		}
+	})
+}
+
+func (c *OpenCounter) sumCounts() []OpenCount {
+	isDeleted := func(l *openLetter) bool { return l.placeOffset < c.starts[l.place] }
+	sums := map[OpenCount]OpenCount{}
+	for at, letters := range c.open {
+		if letters.hasChanged {
+			letters.recount(at, c.catalog, isDeleted)
+		}
+
+		key := OpenCount{Group: at.group, Topic: at.topic}
+		sum := cmp.Or(sums[key], key)
+		if letters.records > 0 {
+			sum.Open += letters.records
+			sum.Oldest = earlier(sum.Oldest, letters.oldest.UTC())
+		}
+		sums[key] = sum
+	}
+
+	return slices.SortedFunc(maps.Values(sums), func(a, b OpenCount) int {
+		return cmp.Or(cmp.Compare(a.Group, b.Group), cmp.Compare(a.Topic, b.Topic))
+	})
+}
+
+// describeTopicErrors returns the error of each topic, which is nil if the user sees it.
+func describeTopicErrors(ctx context.Context, client *kgo.Client, names []string) (map[string]error, error) {
+	request := kmsg.NewPtrMetadataRequest()
+	for _, name := range names {
+		request.Topics = append(request.Topics, kmsg.MetadataRequestTopic{Topic: &name})
+	}
+
+	response, err := request.RequestWith(ctx, client)
+	if err != nil {
+		return nil, err
+	}
+
+	errs := map[string]error{}
+	for _, topic := range response.Topics {
+		if topic.Topic != nil {
+			errs[*topic.Topic] = kerr.ErrorForCode(topic.ErrorCode)
+		}
+	}
+	return errs, nil
+}

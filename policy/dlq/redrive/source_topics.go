@@ -1,0 +1,63 @@
+package redrive
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/ackproxy/ackproxy/internal/kafka/kafkaread"
+	"github.com/ackproxy/ackproxy/policy/dlq/internal/history"
+)
+
+// One history serves a whole cluster, but a command needs only the entries about the source topics of its dead letters.
+// Finding these topics means reading the dead letters once more, which is not worth it for a short history.
+
+// maxUnfilteredEntries is the length of a history that takes at most about 10 MiB.
+const maxUnfilteredEntries = 50_000
+
+// isLong reports whether the history should be filtered by source topic.
+func (h *historyLog) isLong(ctx context.Context) (bool, error) {
+	if !h.readable {
+		return false, nil
+	}
+	ends, err := h.client.Offsets(ctx, h.topic, kafkaread.End)
+	if err != nil {
+		return false, fmt.Errorf("topic %s: %w", history.Topic, err)
+	}
+	return ends[0] > maxUnfilteredEntries, nil
+}
+
+// keepSourceTopicsOf limits the catalog to the source topics of some dead letters, if the history is long.
+func (c *catalog) keepSourceTopicsOf(ctx context.Context, h *historyLog, deadLetters partitionSpans) error {
+	if isLong, err := h.isLong(ctx); !isLong {
+		return err
+	}
+
+	c.sourceTopics = map[string]bool{}
+	return deadLetters.clone().forEachRemainingRecord(ctx, h.client, func(rec *kgo.Record) error {
+		if dead := c.parseDeadLetter(rec, ""); dead != nil {
+			c.keepSourceTopic(dead.source.Topic, dead.source.TopicID)
+		}
+		return nil
+	}, nil)
+}
+
+// keepSourceTopic adds a topic to a catalog that is limited, and reports whether the topic is new. id may be empty.
+func (c *catalog) keepSourceTopic(name, id string) (isNew bool) {
+	if c.sourceTopics == nil {
+		return false
+	}
+	for _, key := range [...]string{name, id, c.topicIDs[name]} {
+		if key != "" && !c.sourceTopics[key] {
+			c.sourceTopics[key] = true
+			isNew = true
+		}
+	}
+	return isNew
+}
+
+func (c *catalog) keeps(entry *history.Entry) bool {
+	return c.sourceTopics == nil || c.sourceTopics[entry.Topic] || c.sourceTopics[entry.TopicID] ||
+		c.sourceTopics[entry.Originals.Topic]
+}
