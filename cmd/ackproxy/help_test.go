@@ -31,6 +31,23 @@ func TestHelpHasPlainFlags(t *testing.T) {
 	}
 }
 
+func TestAFlagIsNoValue(t *testing.T) {
+	for args, isRefused := range map[string]bool{
+		"dlq redrive --topic dlq.a --afresh --dry-run": true,
+		"pause payouts --note --dry-run":               true,
+		"validate -c --online":                         true,
+		"report --group --since=1h":                    true,
+		"report --group=--since missing.jsonl":         false,
+		"report --group --odd-name missing.jsonl":      false,
+		"report --all --full missing.jsonl":            false,
+	} {
+		r := clitest.InProcess(t, strings.Fields(args)...)
+		if (r.Status == 2 && strings.Contains(r.Err, "needs a value, but")) != isRefused {
+			t.Errorf("%s: got %+v, want refused=%t", args, r, isRefused)
+		}
+	}
+}
+
 func TestGuessesGetAPointer(t *testing.T) {
 	for args, want := range map[string]string{
 		"rules list":                `"ackproxy status"`,

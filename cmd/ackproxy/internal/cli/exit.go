@@ -80,6 +80,11 @@ func Execute(root *cobra.Command, args []string, in io.Reader, out, errs io.Writ
 	root.SetOut(to)
 	root.SetErr(errs)
 
+	if err := checkMissingValues(root, args); err != nil {
+		PrintError(errs, err)
+		return StatusUsage
+	}
+
 	stopBrokerWatch := startBrokerWatch(root, errs)
 	cmd, err := root.ExecuteC()
 	stopBrokerWatch()
