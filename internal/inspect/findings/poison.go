@@ -55,6 +55,7 @@ func findPoisonRecords(
 			} else if account.AwaitsDelivery(records.First) { // no member may be left to get it
 				f.span.Ongoing = true
 			}
+			suggestSmallerBatches(v, &f, own)
 			all = append(all, f)
 		}
 	}
@@ -174,6 +175,15 @@ func newPoisonFinding(
 	f.addEvidence("The deliveries went to %s.", joinFirstFew(ends))
 	f.Advice = "Check the consumers' logs: the record may have made them hang or crash."
 	return f
+}
+
+// suggestSmallerBatches offers a limit if a poison record has taken many neighbours with it.
+func suggestSmallerBatches(v *ledger.View, f *Finding, deliveries []ledger.Abandoned) {
+	const maxRecords = 10
+	if slices.ContainsFunc(deliveries, func(d ledger.Abandoned) bool { return d.Last-d.First >= maxRecords }) {
+		suggestFetchRules(v, f, "limits batches to 10 records, so that fewer neighbours of such a record run again.",
+			fetchRule{name: "cap", maxRecords: maxRecords})
+	}
 }
 
 // findUnackedBatchStreak returns a finding if batches have kept ending without an acknowledgement since the latest
