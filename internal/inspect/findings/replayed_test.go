@@ -41,8 +41,8 @@ func TestOnlyAReplayToTheSourceEndsALoss(t *testing.T) {
 	replayed.Add(replays.Partition{Topic: "orders"}, 3, "orders", Time(1), "")
 	o := ledger.Options{Replays: func() *replays.History { return replayed }}
 
-	replayed.AddDiscard(orders, 2, "billing", Time(11), "")
-	replayed.AddDiscard(orders, 3, "shipping", Time(11), "")
+	replayed.AddDiscard(orders, 2, "billing", Time(11), "", "")
+	replayed.AddDiscard(orders, 3, "shipping", Time(11), "", "")
 	const handled = " 1 lost record was discarded on purpose. 1 lost record was already replayed to another topic."
 	if text := expect(t, l, o, ledger.ExternalFacts{}, "lost [rejected:3]").Findings[0].Text; !strings.HasSuffix(text,
 		handled) {

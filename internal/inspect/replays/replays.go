@@ -27,6 +27,7 @@ type History struct {
 type action struct {
 	seconds int64 // since 1970; it matters only without a topic id
 	user    unique.Handle[string]
+	note    unique.Handle[string]
 }
 
 func (a action) happenedSince(t time.Time) bool { return a.seconds != 0 && a.seconds >= t.Unix() }
@@ -38,6 +39,18 @@ func New() *History {
 
 // Add records a replay. The topic id and the user may be empty.
 func (h *History) Add(p Partition, offset int64, target string, replayedAt time.Time, user string) {
+	h.add(p, offset, target, newAction(p, replayedAt, user, ""))
+}
+
+func newAction(p Partition, at time.Time, user, note string) action {
+	seconds := at.Unix()
+	if p.TopicID != "" {
+		seconds = math.MaxInt64 // one value for all, so that neighbouring offsets merge
+	}
+	return action{seconds: seconds, user: unique.Make(user), note: unique.Make(note)}
+}
+
+func (h *History) add(p Partition, offset int64, target string, a action) {
 	if offset < 0 || offset > ranges.Max {
 		return
 	}
@@ -47,12 +60,7 @@ func (h *History) Add(p Partition, offset int64, target string, replayedAt time.
 	if h.byTarget[p][target] == nil {
 		h.byTarget[p][target] = new(ranges.Map[action])
 	}
-
-	seconds := replayedAt.Unix()
-	if p.TopicID != "" {
-		seconds = math.MaxInt64 // one value for all, so that neighbouring offsets merge
-	}
-	h.byTarget[p][target].Set(offset, offset, action{seconds: seconds, user: unique.Make(user)})
+	h.byTarget[p][target].Set(offset, offset, a)
 }
 
 // Targets returns the sorted topics to which the offset first was replayed, and up to which offset that is the same.
@@ -119,12 +127,12 @@ func (h *History) CountNoRecord(p Partition, first, last int64) (count int64) {
 	return count
 }
 
-// AddDiscard records that a group needs no replay of a record. The topic id and the user may be empty.
-func (h *History) AddDiscard(p Partition, offset int64, group string, failedAt time.Time, user string) {
+// AddDiscard records that a group needs no replay of a record. The topic id, the user and the note may be empty.
+func (h *History) AddDiscard(p Partition, offset int64, group string, failedAt time.Time, user, note string) {
 	if h.discards == nil {
 		h.discards = New()
 	}
-	h.discards.Add(p, offset, group, failedAt, user)
+	h.discards.add(p, offset, group, newAction(p, failedAt, user, note))
 }
 
 // IsDiscarded is like Targets, for the discards of a group.
@@ -147,4 +155,19 @@ func (h *History) DiscardedBy(group string, p Partition, offset int64, existedAt
 		return nil
 	}
 	return h.discards.ReplayedBy(p, offset, []string{group}, existedAt)
+}
+
+// DiscardNote returns why a record was discarded for a group, or "".
+func (h *History) DiscardNote(group string, p Partition, offset int64, existedAt time.Time) string {
+	if h == nil || h.discards == nil {
+		return ""
+	}
+	for _, key := range []Partition{p, {Topic: p.Topic, Index: p.Index}} {
+		if offsets := h.discards.byTarget[key][group]; offsets != nil {
+			if discard := offsets.At(offset, offset).Value; discard.happenedSince(existedAt) {
+				return discard.note.Value()
+			}
+		}
+	}
+	return ""
 }

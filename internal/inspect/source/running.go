@@ -21,6 +21,8 @@ import (
 type Sinks struct {
 	Files  []string `json:"files,omitempty"`  // absolute paths
 	Topics []string `json:"topics,omitempty"` // values for --from
+
+	DeadLetters bool `json:"dead_letters,omitempty"` // it has a dlq policy
 }
 
 // RunningProxy is what can be read of the log of a running proxy.

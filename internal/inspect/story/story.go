@@ -52,9 +52,19 @@ type Story struct {
 	ReplayedTo   []string // topics
 	ReplayedBy   []string // users, as the history claims
 	DiscardedBy  []string // users, as the history claims
+	DiscardNote  string
+	Copies       []Copy
 
 	latest Latest
 	scope  Scope
+}
+
+// Copy is the record that a redrive has written in place of a story's.
+type Copy struct {
+	Topic     string
+	Partition int32
+	Offset    int64
+	Story     *Story // in the same group; nil if the log has none
 }
 
 // Delivery is one delivery of the record to a member.

@@ -14,7 +14,7 @@ import (
 
 // serveAuditSinkLocations says where the audit log is. The caller reads it there, with its own rights.
 func (a *App) serveAuditSinkLocations(w http.ResponseWriter, _ *http.Request) {
-	var places source.Sinks
+	places := source.Sinks{DeadLetters: len(a.dlqPolicies) > 0}
 	for _, s := range a.config.SinksForReaders() {
 		switch s.Type {
 		case audit.File:

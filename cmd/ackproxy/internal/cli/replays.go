@@ -20,7 +20,7 @@ func ReadReplays(ctx context.Context, opts []kgo.Opt, topic string, warn func(st
 			case r.NoRecord > 0:
 				history.AddNoRecord(partition, r.Offset, r.NoRecord)
 			case r.DiscardedFor != "":
-				history.AddDiscard(partition, r.Offset, r.DiscardedFor, r.Time, r.User)
+				history.AddDiscard(partition, r.Offset, r.DiscardedFor, r.Time, r.User, r.Note)
 			default:
 				history.Add(partition, r.Offset, r.Target, r.Time, r.User)
 			}

@@ -9,7 +9,7 @@ import (
 )
 
 // Command returns ackproxy with these arguments. It does not inherit settings from the environment.
-func Command(t *testing.T, args ...string) *exec.Cmd {
+func Command(t testing.TB, args ...string) *exec.Cmd {
 	t.Helper()
 	cmd := exec.Command(os.Args[0], args...)
 	for _, kv := range os.Environ() {

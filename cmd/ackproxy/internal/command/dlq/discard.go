@@ -2,6 +2,7 @@ package dlq
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"io"
 	"os/signal"
@@ -36,7 +37,7 @@ A discard applies to a source record in one group. So it also covers duplicates 
 and "dlq redrive" with --reread or --records. Another group's dead letter of the record is still
 replayed. To replay discarded dead letters after all, add --include discarded to "dlq redrive".
 A redrive that is already running, and ackproxy 0.10.0 or older, ignore the discard.
-The history also records your user name, which "dlq show" and "explain" print.
+The history also records your user name and --note, which "dlq show" and "explain" print.
 
 Exit codes:
   0  the matching dead letters are discarded, or none matches
@@ -44,7 +45,7 @@ Exit codes:
      command could not finish
   2  the configuration or the command line is wrong` + clusterHelp + filterHelp,
 		Example: `  ackproxy dlq discard -c ackproxy.yaml --topic dlq.orders --filter key=order-17 --dry-run
-  ackproxy dlq discard -c ackproxy.yaml --topic dlq.orders --filter key=order-17`,
+  ackproxy dlq discard -c ackproxy.yaml --topic dlq.orders --filter key=order-17 --note 'refunded by hand'`,
 		Args: cobra.NoArgs,
 	}
 
@@ -54,6 +55,7 @@ Exit codes:
 	cmd.Flags().StringArrayVar(&topics, "topic", nil, "dead-letter `TOPIC` to read")
 	cmd.Flags().StringVar(&o.Reread, "reread", "",
 		"filter by the keys and headers in this source `TOPIC` if dead letters lack them")
+	cmd.Flags().StringVar(&o.Note, "note", "", "why they need no replay: one line of `TEXT`, at most 500 bytes")
 	cmd.Flags().BoolVar(&all, "all", false, "discard all dead letters that the topic has now")
 	cmd.Flags().BoolVar(&o.DryRun, "dry-run", false, "only show what would be discarded")
 
@@ -64,6 +66,7 @@ Exit codes:
 		}
 
 		o.Filter, err = redrive.ParseFilter(terms)
+		err = errors.Join(err, o.Validate())
 		switch {
 		case err != nil:
 			return cli.UsageErrorf("%w", err)

@@ -101,7 +101,7 @@ func (f *dlqFlags) findLocation(cmd *cobra.Command) (dlqLocation, error) {
 		if err != nil {
 			return dlqLocation{}, cli.UsageErrorf("--%w", err)
 		}
-		return dlqLocation{opts: opts, names: dlqname.Scheme{Prefix: defaultPrefix}}, nil
+		return dlqLocation{opts: opts, names: dlqname.Default}, nil
 	}
 
 	c, err := f.loadConfig(cmd)
@@ -143,14 +143,7 @@ func (f *dlqFlags) findLocation(cmd *cobra.Command) (dlqLocation, error) {
 		return dlqLocation{}, cli.Failed(fmt.Errorf("policy %s: %w", p.Name, settings.PrefixErrorKey(key, err)))
 	}
 
-	location := dlqLocation{opts: opts, source: source}
-	location.names = dlqname.Scheme{Prefix: parsed.AllowedPrefix, Templates: []string{parsed.Topic}}
-	for _, rule := range parsed.Rules {
-		if rule.Target != "" {
-			location.names.Templates = append(location.names.Templates, rule.Target)
-		}
-	}
-
+	location := dlqLocation{opts: opts, source: source, names: cli.DLQScheme(&parsed)}
 	file, _ := cmd.Flags().GetString("config")
 	cli.PrintWarnings(cmd.ErrOrStderr(), config.Report{Warnings: app.SpoolsBesideFileWarnings(c, file)})
 	if c.State.Dir != "" { // read the spool even if on_failure does not name it now: it may have named it before
@@ -158,9 +151,6 @@ func (f *dlqFlags) findLocation(cmd *cobra.Command) (dlqLocation, error) {
 	}
 	return location, nil
 }
-
-// defaultPrefix begins the names of dead-letter topics unless a policy says otherwise.
-const defaultPrefix = "dlq."
 
 // locationWithoutPolicy returns the cluster of the records, which is where a policy writes dead letters by default.
 func (f *dlqFlags) locationWithoutPolicy(cmd *cobra.Command) (dlqLocation, error) {
@@ -177,7 +167,7 @@ func (f *dlqFlags) locationWithoutPolicy(cmd *cobra.Command) (dlqLocation, error
 	if err != nil {
 		return dlqLocation{}, cli.UsageErrorf("the cluster of the dead letters: %s", term.Visible(err.Error()))
 	}
-	return dlqLocation{opts: opts, names: dlqname.Scheme{Prefix: defaultPrefix}}, nil
+	return dlqLocation{opts: opts, names: dlqname.Default}, nil
 }
 
 // suggestDLQCommand returns a dlq command for the same cluster as cmd.

@@ -84,7 +84,7 @@ func TestDLQInspect(t *testing.T) {
 		t.Error("a value was shown")
 	}
 	if r = clitest.InProcess(t, "dlq", "inspect", "--bootstrap", at, "--filter", "older=5h"); r.Status != 0 ||
-		r.Out != "no dead letters in dlq.orders\n" {
+		r.Out != "no matching dead letters in dlq.orders\n" {
 		t.Errorf("got status %d, want 0 and no dead letters: %s%s", r.Status, r.Out, r.Err)
 	}
 
@@ -285,7 +285,7 @@ func TestDLQInspectEscapes(t *testing.T) {
 		t.Errorf("topic in JSON: got %q (error %v), want the original as valid UTF-8", one.Topic, err)
 	}
 
-	for lines, args := range map[int][]string{1: {"inspect", "--letters"}, 5: {"inspect"}} {
+	for lines, args := range map[int][]string{1: {"inspect", "--letters"}, 6: {"inspect"}} {
 		for _, format := range []string{"text", "json"} {
 			r := clitest.InProcess(t, append([]string{"dlq", args[0], "--bootstrap", at, "-o", format}, args[1:]...)...)
 			if n := strings.Count(r.Out, "\n"); r.Status != 0 || strings.ContainsAny(r.Out, "\x1b\r\u202e\u009b\x7f") ||

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"time"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/suggest"
@@ -14,10 +15,21 @@ import (
 // maxCommands is the number of rows for which the text output has a command. JSON has the filters of all.
 const maxCommands = 20
 
-// rowWithFilters is the JSON form of a row.
-type rowWithFilters struct {
+// rowJSON is the JSON form of a row.
+type rowJSON struct {
 	redrive.Row
-	Filters []string `json:"filters"` // values of --filter that select the row in its dead-letter topic
+	Open    *int     `json:"open,omitempty"` // nil: unknown
+	Filters []string `json:"filters"`        // values of --filter that select the row in its dead-letter topic
+	// DeletedFrom is when retention may delete the oldest open dead letter.
+	DeletedFrom time.Time `json:"deleted_from,omitzero"`
+}
+
+func (i *inspection) newRowJSON(row *redrive.Row, all []redrive.Row) rowJSON {
+	encoded := rowJSON{Row: *row, Filters: i.filtersSelectingRow(row, all), DeletedFrom: i.deletionTime(row)}
+	if row.Open >= 0 {
+		encoded.Open = &row.Open
+	}
+	return encoded
 }
 
 // rowFields has the filter keys, other than template, by which rows differ.
@@ -57,9 +69,15 @@ func (i *inspection) filtersSelectingRow(row *redrive.Row, all []redrive.Row) []
 	return filters
 }
 
-// printRowCommands prints for each row the command that comes next.
-func (i *inspection) printRowCommands(out io.Writer, rows []redrive.Row) {
-	fmt.Fprintln(out, "\nThese commands select the dead letters of each row. Run the dry run first: it says how to "+
+// printRowCommands prints the command that comes next for each row that may have open dead letters.
+func (i *inspection) printRowCommands(out io.Writer, all []redrive.Row) {
+	rows := slices.DeleteFunc(slices.Clone(all), func(row redrive.Row) bool { return row.Open == 0 })
+	if len(rows) == 0 {
+		fmt.Fprintln(out, "\nNone of these dead letters is open.")
+		return
+	}
+
+	fmt.Fprintln(out, "\nThese commands select the rows with open dead letters. Run the dry run first: it says how to "+
 		"replay them safely, and whether other groups of the topic make --to or --ignore-groups necessary.")
 	if i.historyUnknown {
 		fmt.Fprintln(out, "Without the history, they replay records again that a run with another filter has replayed.")
@@ -71,7 +89,7 @@ func (i *inspection) printRowCommands(out io.Writer, rows []redrive.Row) {
 		}
 
 		args := []string{"--topic", row.DLQ}
-		for _, filter := range i.filtersSelectingRow(&row, rows) {
+		for _, filter := range i.filtersSelectingRow(&row, all) {
 			args = append(args, "--filter", filter)
 		}
 

@@ -30,8 +30,11 @@ func newInspectCmd() *cobra.Command {
 		Use:   "inspect",
 		Short: "Count dead letters by source, group and reason",
 		Long: `Count the dead letters in dead-letter topics, by source topic, group, reason, payload and message,
-with the age of the oldest and the newest. The message is what the application gave as its reason,
-with <*> for numbers and ids. Below the table is the command that selects each row. Use --letters to
+with the age of the oldest and the newest. Each row begins with the number of its open dead letters,
+whose record is neither replayed, discarded nor accepted later, and with the age of the oldest one.
+A record counts once for each group. The message is what the application gave as its reason,
+with <*> for numbers and ids. Below the table is the command for each row with open
+dead letters. Use --letters to
 print each dead letter with its own message. Only "dlq show" prints keys and values.
 Dead letters that Kafka (KIP-1191), Spring Kafka or Kafka Connect wrote are counted too.
 REPLAYED counts dead letters whose record a redrive has replayed, and names the topics. ACCEPTED
@@ -104,6 +107,7 @@ Filters, as in --filter topic=orders (a dead letter must match all of them):
   client-id, principal, payload, key
   header.NAME                                   a pattern for the value of that header
   template                                      a message with <*>, as "dlq inspect" shows it
+  state                                         open, replayed, discarded or accepted
   partition, offset, hops                       a number
   older, newer                                  a duration, as in 12h or 7d
 topic, partition and offset mean the source record, not the place of its dead letter in the DLQ.
@@ -123,7 +127,8 @@ type inspection struct {
 	noTopicReason  string   // why there is no topic to read
 	historyUnknown bool     // it is not known which dead letters were replayed or accepted
 	summary        redrive.Summary
-	outputErr      error // error while writing the output
+	retentions     map[string]time.Duration // see readRetentions
+	outputErr      error                    // error while writing the output
 
 	showsPayloads bool     // the command is "dlq show"
 	limit, shown  int      // numbers of dead letters; a limit of 0 means all
@@ -222,12 +227,19 @@ func (i *inspection) readTopics(location dlqLocation) (err error) {
 		}
 	}
 
-	history, err := redrive.NewInspector(ctx, location.opts, newWarningPrinter(i.cmd))
+	history, err := redrive.NewInspectorForTopics(ctx, location.opts, i.topics, newWarningPrinter(i.cmd))
 	if err != nil {
 		return exitErrorWithAdvice(i.cmd, err, "")
 	}
 
 	i.historyUnknown = history.HistoryDenied()
+	if i.historyUnknown && i.filter.NeedsHistory() {
+		return errors.New("--filter state cannot work without the history, the topic " + redrive.HistoryTopic)
+	}
+	if !i.showsPayloads && !i.listsEach {
+		i.retentions = readRetentions(ctx, location.opts, i.topics)
+	}
+
 	count := newProgressLine(i.cmd, "records read:")
 	err = redrive.Read(ctx, location.opts, i.topics, func(r *kgo.Record) {
 		l, isDeadLetter, matchesFilter := history.Inspect(r, i.filter, time.Now())
@@ -339,7 +351,7 @@ func (i *inspection) printSummary(readAll bool) error {
 	rows := i.summary.Rows()
 	if i.format == cli.FormatJSON {
 		for _, r := range rows {
-			if err := cli.WriteJSON(out, rowWithFilters{Row: r, Filters: i.filtersSelectingRow(&r, rows)}); err != nil {
+			if err := cli.WriteJSON(out, i.newRowJSON(&r, rows)); err != nil {
 				return err
 			}
 		}
@@ -361,11 +373,12 @@ func (i *inspection) printSummary(readAll bool) error {
 			}
 		}
 		printUncertainRows(out, rows)
+		i.printDeletionTimes(out, rows)
 		i.printRowCommands(out, rows)
 	case readAll && i.noTopicReason != "":
 		fmt.Fprintf(out, "no dead letters: %s\n", i.noTopicReason)
 	case readAll:
-		fmt.Fprintf(out, "no dead letters in %s\n", cmp.Or(strings.Join(i.topics, ", "), "the spool"))
+		fmt.Fprintf(out, "no %sdead letters in %s\n", i.matchingAdjective(), cmp.Or(strings.Join(i.topics, ", "), "the spool"))
 	}
 
 	if n := i.summary.Others; n > 0 {
@@ -373,6 +386,13 @@ func (i *inspection) printSummary(readAll bool) error {
 			english.OneOrMany(n, "is not a dead letter", "are not dead letters"))
 	}
 	return nil
+}
+
+func (i *inspection) matchingAdjective() string {
+	if i.filter.String() == "" {
+		return ""
+	}
+	return "matching "
 }
 
 // printUncertainRows says how to replay uncertain dead letters, and how to get no more of them.
@@ -401,7 +421,7 @@ func (i *inspection) printTable(out io.Writer, rows []redrive.Row) {
 
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(w,
-		"DEAD-LETTER TOPIC\tWHERE\tFROM\tGROUP\tREASON\tPAYLOAD\tLETTERS\tIDS\tBYTES\tHOPS\tOLDEST\tNEWEST\tACCEPTED\tDISCARDED\tREPLAYED\tMESSAGE")
+		"OPEN\tOLDEST OPEN\tDEAD-LETTER TOPIC\tWHERE\tFROM\tGROUP\tREASON\tPAYLOAD\tLETTERS\tIDS\tBYTES\tHOPS\tOLDEST\tNEWEST\tACCEPTED\tDISCARDED\tREPLAYED\tMESSAGE")
 
 	now := time.Now()
 	for _, r := range rows {
@@ -409,7 +429,8 @@ func (i *inspection) printTable(out io.Writer, rows []redrive.Row) {
 		if i.historyUnknown {
 			outcomes = "?\t?\t?"
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%d\t%d\t%d\t%d\t%s\t%s\t%s\t%s\n",
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%d\t%d\t%d\t%d\t%s\t%s\t%s\t%s\n",
+			formatOpenColumn(&r), formatAge(now, r.OldestOpen),
 			term.Visible(r.DLQ), formatStorageColumn(r.Where, r.Cluster, r.Refused), visibleOrDash(r.Topic),
 			visibleOrDash(r.Group), visibleOrDash(r.Reason), visibleOrDash(r.Payload), r.Letters, r.IDs, r.Bytes,
 			r.MaxHops, formatAge(now, r.Oldest), formatAge(now, r.Newest),
@@ -417,6 +438,13 @@ func (i *inspection) printTable(out io.Writer, rows []redrive.Row) {
 	}
 
 	w.Flush()
+}
+
+func formatOpenColumn(r *redrive.Row) string {
+	if r.Open < 0 {
+		return "?"
+	}
+	return fmt.Sprint(r.Open)
 }
 
 func formatMessageColumn(r *redrive.Row) string {

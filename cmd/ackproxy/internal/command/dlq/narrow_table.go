@@ -23,9 +23,12 @@ const (
 // printNarrowTable prints what identifies a row in columns, and the rest in lines below it.
 func (i *inspection) printNarrowTable(out io.Writer, rows []redrive.Row) {
 	now := time.Now()
-	cells := [][]string{{"DEAD-LETTER TOPIC", "FROM", "GROUP", "REASON", "LETTERS", "OLDEST", "NEWEST"}}
+	cells := [][]string{
+		{"OPEN", "OLDEST OPEN", "DEAD-LETTER TOPIC", "FROM", "GROUP", "REASON", "LETTERS", "OLDEST", "NEWEST"},
+	}
 	for _, r := range rows {
 		cells = append(cells, []string{
+			formatOpenColumn(&r), formatAge(now, r.OldestOpen),
 			term.Visible(r.DLQ), visibleOrDash(r.Topic), visibleOrDash(r.Group), visibleOrDash(r.Reason),
 			fmt.Sprint(r.Letters), formatAge(now, r.Oldest), formatAge(now, r.Newest),
 		})

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/suggest"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
 	"github.com/ackproxy/ackproxy/internal/util/english"
 	"github.com/ackproxy/ackproxy/policy"
@@ -31,8 +32,8 @@ func newShowCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "show",
 		Short: "Print dead letters with their keys, headers and values",
-		Long: `Print the reason, key, original headers and value of ten matching dead letters. Each heading begins
-with the source record, as TOPIC/PARTITION/OFFSET. The filters with these names mean that record.
+		Long: `Print the reason, worker, attempts, key, original headers and value of ten matching dead letters.
+Each heading begins with the source record, as TOPIC/PARTITION/OFFSET. The filters with these names mean that record.
 The command reads the same topics and spool as "dlq inspect", partition by partition.
 
 Open dead letters come before replayed, discarded and accepted dead letters, if the command can read
@@ -95,17 +96,17 @@ func (i *inspection) showDeadLetter(l *redrive.Letter, record *kgo.Record) error
 		return cli.WriteJSON(i.cmd.OutOrStdout(), newShownDeadLetter(l, record))
 	}
 	if !i.shouldDefer(l) {
-		return i.printShownText(newShownDeadLetter(l, record).formatText())
+		return i.printShownText(newShownDeadLetter(l, record).formatText(i.explainCommand(l)))
 	}
 	if i.shown+len(i.deferred) < i.limit { // as text, because the record would keep its fetch response in memory
-		i.deferred = append(i.deferred, newShownDeadLetter(l, record).formatText())
+		i.deferred = append(i.deferred, newShownDeadLetter(l, record).formatText(i.explainCommand(l)))
 	}
 	return nil
 }
 
 // shouldDefer reports whether a dead letter is printed only if the open dead letters leave room for it.
 func (i *inspection) shouldDefer(l *redrive.Letter) bool {
-	isHandled := l.ReturnedTo != "" || l.Discarded || l.Accepted
+	isHandled := l.State != "" && !l.IsOpen()
 	return isHandled && i.limit > 0 && i.format != cli.FormatJSON
 }
 
@@ -146,7 +147,34 @@ func formatSourceRecord(topic string, partition int32, offset int64) string {
 	return fmt.Sprintf("%s/%d/%d", visibleOrDash(topic), partition, offset)
 }
 
-func (l *shownDeadLetter) formatText() string {
+// explainCommand returns the command for the history of a dead letter's record, or "" if its record is not known.
+func (i *inspection) explainCommand(l *redrive.Letter) string {
+	if l.Topic == "" || l.SourcePartition < 0 || l.SourceOffset < 0 || strings.HasPrefix(l.Topic, "-") {
+		return ""
+	}
+
+	args := []string{"explain", fmt.Sprintf("%s/%d/%d", l.Topic, l.SourcePartition, l.SourceOffset)}
+	if l.Group != "" {
+		args = append(args, suggest.Flag("--group", l.Group)...)
+	}
+	if bootstrap, _ := i.cmd.Flags().GetStringSlice("bootstrap"); len(bootstrap) > 0 {
+		args = append(args, suggest.Flag("--bootstrap-server", strings.Join(bootstrap, ","))...)
+	}
+	return suggest.Command(append(args, cli.ConnectionFlags(i.cmd, "config", "from", "upstream", "source")...)...)
+}
+
+// describeWorker names who had the last delivery, as far as the dead letter says.
+func describeWorker(l *redrive.Letter) string {
+	var parts []string
+	for _, part := range [][2]string{{"client id", l.ClientID}, {"member", l.Member}, {"principal", l.Principal}} {
+		if part[1] != "" {
+			parts = append(parts, part[0]+" "+term.Visible(part[1]))
+		}
+	}
+	return strings.Join(parts, ", ")
+}
+
+func (l *shownDeadLetter) formatText(explainCommand string) string {
 	var out strings.Builder
 	printField := func(name, text string) {
 		if text != "" {
@@ -160,13 +188,20 @@ func (l *shownDeadLetter) formatText() string {
 	printField("time", l.Time.UTC().Format(time.RFC3339))
 	printField("reason", term.Visible(l.Reason))
 	printField("message", term.Visible(l.Message))
-	printField("status", strings.TrimSpace(formatOutcomeColumn(l.Letter)))
+	printField("worker", describeWorker(l.Letter))
+	if l.DeliveryCount > 0 {
+		printField("attempts", fmt.Sprint(l.DeliveryCount))
+	}
+	printField("status", cmp.Or(strings.TrimSpace(formatOutcomeColumn(l.Letter)), l.State))
+	printField("copy", term.Visible(l.Copies))
 	if l.DiscardedBy != "" {
 		printField("user", "discarded by "+term.Visible(l.DiscardedBy))
 	}
+	printField("note", term.Visible(l.DiscardNote))
 	if l.ReplayedBy != "" {
 		printField("user", "replayed by "+term.Visible(l.ReplayedBy))
 	}
+	printField("history", explainCommand)
 
 	isEmpty := l.KeyBase64 == nil && l.ValueBase64 == nil && len(l.Headers) == 0
 	if lacksPayload(l.Payload, isEmpty) {

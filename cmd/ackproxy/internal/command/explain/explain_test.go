@@ -155,7 +155,7 @@ func TestExplainDemo(t *testing.T) {
 	r := clitest.RunWithStdin(
 		strings.ReplaceAll(clitest.TroubleLog(t), `"instance":"orders-7d9f"`, `"instance":"demo"`),
 		"explain", "orders.v1/4/1048", "--group", "orders")
-	if r.Status != 0 || !strings.Contains(r.Out, "ackproxy dlq inspect --bootstrap-server k:9092 --letters") {
+	if r.Status != 0 || !strings.Contains(r.Out, "ackproxy dlq show --bootstrap-server k:9092 --filter") {
 		t.Errorf("got %+v, want a dlq command with --bootstrap", r)
 	}
 }

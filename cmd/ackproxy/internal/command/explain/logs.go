@@ -196,16 +196,21 @@ func explainFromLog(
 		return results, nil
 	}
 
-	again := source.Files(in.Files, nil, func(string) {}) // the first pass has warned
-	if in.Running != nil {
-		again = in.Running.Open(time.Time{}, func(string) {})
-	}
+	again := openAgain(in)
 	defer again.Close()
 
 	return results, cli.ReadFailed(source.Each(again, func(b source.Batch) error {
 		groups.addEvents(b.Lines)
 		return nil
 	}))
+}
+
+// openAgain prints no warnings, because the first pass has.
+func openAgain(in cli.LogInput) source.Source {
+	if in.Running != nil {
+		return in.Running.Open(time.Time{}, func(string) {})
+	}
+	return source.Files(in.Files, nil, func(string) {})
 }
 
 func canReadAgain(in cli.LogInput) bool {

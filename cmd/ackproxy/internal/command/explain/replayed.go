@@ -44,6 +44,9 @@ func (e *explainer) addReplayHistory(ctx context.Context, results []*explanation
 		s.IsDiscarded, _ = history.IsDiscarded(r.Group, partition, r.Offset, r.Offset, s.Events[0].At())
 		s.ReplayedBy = history.ReplayedBy(partition, r.Offset, s.ReplayedTo, s.Events[0].At())
 		s.DiscardedBy = history.DiscardedBy(r.Group, partition, r.Offset, s.Events[0].At())
+		s.DiscardNote = history.DiscardNote(r.Group, partition, r.Offset, s.Events[0].At())
 		s.ReplaysKnown = history != nil
 	}
+
+	e.addCopies(ctx, opts, unaccepted)
 }

@@ -40,6 +40,7 @@ proxy fell silent, and that a record's last delivery died with it.
 The lag comes from the cluster that has the share groups. Its address comes from --upstream,
 upstream.bootstrap or --from, in this order. The user needs Describe on the groups and their topics.
 With --upstream and no --from, live shows the brokers' data alone, and needs no proxy.
+With Read on the DLQ topics and on ackproxy-redrive.history, it counts the open dead letters.
 
 With --group, several of these commands can share a fleet. In a pattern, * stands for any text and
 ? for one character. A leading ! leaves groups out. While live is behind, no check is ok.
@@ -66,6 +67,7 @@ Exit codes:
 	cmd.Flags().String("admin", "",
 		"serve the web UI, metrics and health checks at `ADDR` (default "+cli.DefaultAdmin+")")
 	sourceFile := cli.AddSourceFlags(cmd, "the share groups")
+	cli.AddDLQTopicFlag(cmd)
 	groups := cmd.Flags().
 		StringArray("group", nil, "show only the share groups that match `PATTERN,PATTERN`; may be repeated")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
@@ -121,6 +123,11 @@ Exit codes:
 		}
 		defer source.Close()
 
+		deadLetterClusters, err := from.DeadLetterClusters(cmd, *sourceFile)
+		if err != nil {
+			return err
+		}
+
 		ln, err := net.Listen("tcp", string(c.Admin.Listen))
 		if err != nil {
 			return cli.Failed(fmt.Errorf("%w (choose another address with --admin)", err))
@@ -139,6 +146,7 @@ Exit codes:
 		}
 
 		watching.Go(func() { page.WatchLag(ctx, source, cli.Warn(cmd)) })
+		watching.Go(func() { page.WatchDeadLetters(ctx, deadLetterClusters, cli.Warn(cmd)) })
 		return cli.ReadFailed(serveWebUI(ctx, page,
 			app.NewHTTPServer(ln, page.Handler(c.Admin.ReadableFrom == config.Anywhere, expiry))))
 	}

@@ -6,4 +6,7 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/clitest"
 )
 
-func TestMain(m *testing.M) { clitest.Main(m, New) }
+func TestMain(m *testing.M) {
+	countTimeout = clitest.Timeout
+	clitest.Main(m, New)
+}

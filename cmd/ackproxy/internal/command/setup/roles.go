@@ -21,6 +21,7 @@ type scope struct {
 	topics, groups, dlqTopics []string
 	auditTopic                string
 	writesHistory             bool
+	readsDeadLetters          bool
 }
 
 // grant allows some operations on some resources of one type.
@@ -53,6 +54,9 @@ func (s scope) grantsForRole(role string) []grant {
 		allow("Read", "topic", audit, "read audit events")
 		allow("Describe DescribeConfigs", "topic", s.topics, "see offsets and settings, but no records")
 		allow("Read", "topic", history, "see which records were replayed")
+		if s.readsDeadLetters {
+			allow("Read", "topic", s.dlqTopics, "with --read-dead-letters: count open dead letters, which have payloads")
+		}
 	case roleOperator:
 		allow("Read", "topic", audit, "read audit events")
 		allow("Read Write DescribeConfigs", "topic", s.topics, "search and replay records")
@@ -81,6 +85,8 @@ func RoleTables() string {
 		dlqTopics:     []string{"dlq.TOPIC"},
 		auditTopic:    defaultAuditTopic,
 		writesHistory: true,
+
+		readsDeadLetters: true,
 	}
 
 	var page strings.Builder

@@ -72,6 +72,7 @@ func (p *Page) Describe(out chan<- *prometheus.Desc) {
 // Collect implements prometheus.Collector.
 func (p *Page) Collect(out chan<- prometheus.Metric) {
 	p.collectLag(out)
+	p.collectOpenDeadLetters(out)
 	report := p.live.Report()
 	collectFindings(out, report.Findings)
 	collectLossesAndDeadLetters(out, report)

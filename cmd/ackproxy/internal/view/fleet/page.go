@@ -36,6 +36,8 @@ type Page struct {
 	monitor *monitor // nil without a topic
 	lag     lagWatcher
 	groups  groupFilter
+
+	deadLetters deadLetterWatcher
 }
 
 // emptyLog is the log of a page without an audit topic. It never has an event.

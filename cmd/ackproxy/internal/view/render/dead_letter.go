@@ -26,8 +26,8 @@ func PrintStory(w io.Writer, s *story.Story, cluster []string) error {
 	return err
 }
 
-// writeDLQInspectCommand writes the command that finds the dead letter of the story.
-func (w *storyWriter) writeDLQInspectCommand() {
+// writeDLQShowCommand writes the command that finds the dead letter of the story.
+func (w *storyWriter) writeDLQShowCommand() {
 	s := w.story
 	r := &w.story.Record
 	args := w.clusterFlags
@@ -38,14 +38,14 @@ func (w *storyWriter) writeDLQInspectCommand() {
 		}
 	}
 
-	args = slices.Concat([]string{"dlq", "inspect"}, args)
+	args = slices.Concat([]string{"dlq", "show"}, args)
 	if s.DeadLetter.Topic != "" {
 		args = append(args, "--topic", s.DeadLetter.Topic)
 	}
 
 	id := fmt.Sprintf("%s/%s/%d/%d", r.Group, r.TopicID, r.Partition, r.Offset)
 	w.text.WriteString("This command shows the dead letter, until retention removes it:\n  " +
-		suggest.Command(append(args, "--letters", "--filter", suggest.Filter("id", id))...) + "\n")
+		suggest.Command(append(args, "--filter", suggest.Filter("id", id))...) + "\n")
 
 	if w.clusterFlags == nil && !isDemo(s) && !suggest.ViaKubectl() {
 		w.writeWrapped(0, term.Plain, "",

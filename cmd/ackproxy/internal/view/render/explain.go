@@ -33,6 +33,27 @@ type Explained struct {
 	ReplayedTo     string                `json:"replayed_to,omitempty"`  // topics, separated by commas
 	ReplayedBy     string                `json:"replayed_by,omitempty"`  // users, separated by commas
 	DiscardedBy    string                `json:"discarded_by,omitempty"` // users, separated by commas
+	DiscardNote    string                `json:"discard_note,omitempty"`
+	Copies         []ExplainedCopy       `json:"copies,omitempty"`
+}
+
+// ExplainedCopy is the JSON form of a replayed record's copy.
+type ExplainedCopy struct {
+	Topic     string      `json:"topic"`
+	Partition int32       `json:"partition"`
+	Offset    int64       `json:"offset"`
+	State     story.State `json:"state,omitempty"` // in the same group; empty if the log has no delivery
+}
+
+func explainCopies(copies []story.Copy) (explained []ExplainedCopy) {
+	for _, c := range copies {
+		one := ExplainedCopy{Topic: c.Topic, Partition: c.Partition, Offset: c.Offset}
+		if c.Story != nil {
+			one.State = c.Story.State
+		}
+		explained = append(explained, one)
+	}
+	return explained
 }
 
 // ExplainWithoutEvents returns the part of a story's JSON form that has a bounded size.
@@ -50,6 +71,8 @@ func ExplainWithoutEvents(s *story.Story) Explained {
 		ReplayedTo:     strings.Join(s.ReplayedTo, ","),
 		ReplayedBy:     strings.Join(s.ReplayedBy, ","),
 		DiscardedBy:    strings.Join(s.DiscardedBy, ","),
+		DiscardNote:    s.DiscardNote,
+		Copies:         explainCopies(s.Copies),
 	}
 }
 

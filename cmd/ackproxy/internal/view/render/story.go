@@ -101,7 +101,7 @@ func (w *storyWriter) renderStory() string {
 	w.writeWrapped(0, term.Plain, "", DescribeOutlook(s))
 
 	if s.State == story.DeadLettered && s.DeadLetter.State != event.LetterExisting {
-		w.writeDLQInspectCommand()
+		w.writeDLQShowCommand()
 	}
 
 	w.writeLimits(s.Limits, s.Proxies)

@@ -1,0 +1,82 @@
+package cli
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/view/openletters"
+	"github.com/ackproxy/ackproxy/internal/kafka/dlqname"
+	"github.com/ackproxy/ackproxy/internal/kafka/kafkaclient"
+	"github.com/ackproxy/ackproxy/policy/dlq"
+)
+
+const dlqTopicFlag = "dlq-topic"
+
+// AddDLQTopicFlag adds the flag that DeadLetterClusters reads.
+func AddDLQTopicFlag(cmd *cobra.Command) {
+	cmd.Flags().StringSlice(dlqTopicFlag, nil,
+		"count open dead letters in the topics with this `NAME`, such as {topic}-dlt; may be repeated "+
+			"(default the topics of the dlq policy in -c, or else dlq.*)")
+}
+
+// DLQScheme returns how a policy names its topics.
+func DLQScheme(parsed *dlq.Config) dlqname.Scheme {
+	scheme := dlqname.Scheme{Prefix: parsed.AllowedPrefix, Templates: []string{parsed.Topic}}
+	for _, rule := range parsed.Rules {
+		if rule.Target != "" {
+			scheme.Templates = append(scheme.Templates, rule.Target)
+		}
+	}
+	return scheme
+}
+
+// DeadLetterClusters returns the clusters of the dlq policies in -c. Without such a policy, it returns the cluster of
+// the records, which sourceFile may describe.
+func (f *From) DeadLetterClusters(cmd *cobra.Command, sourceFile string) ([]openletters.Cluster, error) {
+	c, err := f.Config(cmd)
+	if err != nil {
+		return nil, err
+	}
+
+	byAddresses := map[string]*openletters.Cluster{}
+	add := func(cluster kafkaclient.Cluster, scheme dlqname.Scheme) {
+		if names, _ := cmd.Flags().GetStringSlice(dlqTopicFlag); len(names) > 0 {
+			scheme = dlqname.Scheme{Templates: names}
+		}
+		key := strings.Join(slices.Sorted(slices.Values(cluster.Bootstrap)), ",")
+		if byAddresses[key] == nil {
+			byAddresses[key] = &openletters.Cluster{Cluster: f.WithBackoff(cluster)}
+		}
+		byAddresses[key].Schemes = append(byAddresses[key].Schemes, scheme)
+	}
+
+	for _, p := range c.Policies {
+		if p.Implementation() != "dlq" {
+			continue
+		}
+		parsed, err := dlq.ParseWithUpstream(p.Config, c.Upstream.Client())
+		if err != nil {
+			return nil, UsageErrorf("policy %s: %w", p.Name, err)
+		}
+		for _, cluster := range append(slices.Collect(maps.Values(parsed.Clusters)), parsed.Cluster) {
+			add(RedirectCluster(cmd, c, kafkaclient.Cluster(cluster), ""), DLQScheme(&parsed))
+		}
+	}
+
+	if len(byAddresses) == 0 {
+		source, err := f.SourceCluster(cmd, sourceFile)
+		if err != nil {
+			return nil, err
+		}
+		add(source, dlqname.Default)
+	}
+
+	var clusters []openletters.Cluster
+	for _, key := range slices.Sorted(maps.Keys(byAddresses)) {
+		clusters = append(clusters, *byAddresses[key])
+	}
+	return clusters, nil
+}

@@ -1,0 +1,112 @@
+package fleet
+
+import (
+	"context"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/view/openletters"
+	"github.com/ackproxy/ackproxy/internal/inspect/source"
+	"github.com/ackproxy/ackproxy/internal/util/contexts"
+	"github.com/ackproxy/ackproxy/internal/util/metriclabel"
+	"github.com/ackproxy/ackproxy/internal/util/panics"
+)
+
+const (
+	countInterval = 10 * time.Second
+	// countMaxAge is how long a count stays current while the next one hangs.
+	countMaxAge = 2 * time.Minute
+)
+
+var (
+	openDesc = registerDesc("open_dead_letters",
+		"Records whose dead letter is neither replayed, discarded nor accepted later. Absent if there has been no dead letter, and while the number is unknown.",
+		"group", "topic")
+	oldestOpenDesc = registerDesc("oldest_open_dead_letter_timestamp_seconds",
+		"When the oldest open dead letter was written, in seconds since 1970. Absent if there is none, and while that is unknown.",
+		"group", "topic")
+)
+
+// deadLetterWatcher has the latest count of open dead letters.
+type deadLetterWatcher struct {
+	latest atomic.Pointer[timedCount]
+}
+
+type timedCount struct {
+	openletters.Result
+	countedAt time.Time
+}
+
+// current returns nil if there is no recent count.
+func (w *deadLetterWatcher) current() *openletters.Result {
+	count := w.latest.Load()
+	if count == nil || time.Since(count.countedAt) > countMaxAge {
+		return nil
+	}
+	return &count.Result
+}
+
+// WatchDeadLetters counts the open dead letters of the selected groups, until ctx is cancelled.
+func (p *Page) WatchDeadLetters(ctx context.Context, clusters []openletters.Cluster, warn source.Warn) {
+	counter, err := openletters.New(clusters, p.groups.matches)
+	if err != nil {
+		warn("open dead letters are not counted: " + err.Error())
+		return
+	}
+	defer counter.Close()
+
+	bugs := panics.NewLog(warn) // the other metrics must go on
+	hasWarned := false
+	for {
+		result := openletters.Result{Problem: "an internal error"}
+		bugs.Guard("the count of open dead letters", func() {
+			result = counter.Count(ctx, p.topicsOfGroups(), time.Time{})
+		})
+		if ctx.Err() != nil {
+			return
+		}
+		p.deadLetters.latest.Store(&timedCount{Result: result, countedAt: time.Now()})
+		if result.Problem != "" && !hasWarned {
+			warn("open dead letters are not counted, or not all of them: " + result.Problem)
+		}
+		hasWarned = result.Problem != ""
+
+		if contexts.Sleep(ctx, countInterval) != nil {
+			return
+		}
+	}
+}
+
+func (p *Page) topicsOfGroups() (known []openletters.GroupTopic) {
+	if snapshot := p.lag.Latest(); snapshot != nil {
+		for _, group := range snapshot.Groups {
+			for _, partition := range group.Partitions {
+				known = append(known, openletters.GroupTopic{Group: partition.Group, Topic: partition.Topic})
+			}
+		}
+	}
+	return slices.Compact(known)
+}
+
+func (p *Page) collectOpenDeadLetters(out chan<- prometheus.Metric) {
+	result := p.deadLetters.current()
+	if result == nil {
+		return
+	}
+
+	open := gauges{}
+	oldest := gauges{}
+	for _, count := range result.Counts {
+		labels := labelValues{optionalLabel(count.Group), metriclabel.Of(count.Topic)}
+		open[labels] += float64(count.Open)
+		seconds := float64(count.Oldest.Unix())
+		if earlier, isSet := oldest[labels]; count.Open > 0 && (!isSet || seconds < earlier) {
+			oldest[labels] = seconds
+		}
+	}
+	open.emitMetrics(out, openDesc, 2)
+	oldest.emitMetrics(out, oldestOpenDesc, 2)
+}
