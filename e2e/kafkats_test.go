@@ -172,9 +172,9 @@ func kafkatsReplicas(t *testing.T, c *kafka.Cluster) {
 	r.wantLetters(nil)
 	r.wantAccounted(delivering, acknowledging)
 	if !slices.ContainsFunc(strings.Split(acknowledging.Logs(1000), "\n"), func(line string) bool {
-		return strings.Contains(line, `"level":"warn","client_id":"kafkats"`) && strings.Contains(line, "affinity") && strings.Contains(line, "infer: true")
+		return strings.Contains(line, `"level":"warn","client_id":"kafkats"`) && strings.Contains(line, "affinity")
 	}) {
-		t.Error("the log lacks a warning with the client id and both remedies")
+		t.Error("the log lacks a warning with the client id and the remedy")
 	}
 }
 

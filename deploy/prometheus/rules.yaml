@@ -385,6 +385,20 @@ groups:
           summary: '{{ $labels.group }} has passed records of {{ $labels.topic }} that no proxy saw delivered'
           action: 'Look for a pod without a sidecar, a proxy that cannot reach the audit topic, or a retention that is too short.'
           runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#sharerecordsunseen
+      - alert: DeadLettersOpen
+        # Once it fires, it also lasts for a day in which ackproxy live is down or cannot count.
+        expr: |
+          time() - (
+            min by (group, topic) (ackproxy_fleet_oldest_open_dead_letter_timestamp_seconds)
+            or max by (group, topic) (last_over_time(ackproxy_fleet_oldest_open_dead_letter_timestamp_seconds[1d]))
+              and on (group, topic) ALERTS{alertname="DeadLettersOpen"}
+              unless on (group, topic) ackproxy_fleet_open_dead_letters
+          ) > 3600
+        labels: {severity: ticket}
+        annotations:
+          summary: 'Dead letters of {{ with $labels.group }}{{ . }} on {{ end }}{{ $labels.topic }} have been open for {{ $value | humanizeDuration }}'
+          action: 'Run ackproxy dlq inspect --filter state=open. Fix the cause and replay them, or discard them.'
+          runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#deadlettersopen
       - alert: DeadLetterTopicUnreachable
         expr: count (count by (name) (ackproxy:fault{alert="DeadLetterTopicUnreachable"}))
         for: 1m

@@ -632,6 +632,59 @@ tests:
       - alertname: LastDeliveryDiedWithProxy
         eval_time: 8m
         exp_alerts: []
+  - name: DeadLettersOpen fires, outlasts an outage of ackproxy live, and ends with the replay
+    interval: 1m
+    input_series:
+      - {series: 'ackproxy_fleet_oldest_open_dead_letter_timestamp_seconds{instance="a",group="g",topic="t"}', values: '60x70 stale'}
+      - {series: 'ackproxy_fleet_open_dead_letters{instance="a",group="g",topic="t"}', values: '1x70 stale'}
+      - {series: 'ackproxy_fleet_oldest_open_dead_letter_timestamp_seconds{instance="b",group="g",topic="t"}', values: '_x120 60x9 stale'}
+      - {series: 'ackproxy_fleet_open_dead_letters{instance="b",group="g",topic="t"}', values: '_x120 1x9 0x9 stale'}
+    alert_rule_test:
+      - alertname: DeadLettersOpen
+        eval_time: 60m
+        exp_alerts: []
+      - alertname: DeadLettersOpen
+        eval_time: 65m
+        exp_alerts:
+          - exp_labels: {severity: ticket, group: g, topic: t}
+            exp_annotations:
+              summary: 'Dead letters of g on t have been open for 1h 4m 0s'
+              action: 'Run ackproxy dlq inspect --filter state=open. Fix the cause and replay them, or discard them.'
+              runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#deadlettersopen
+      - alertname: DeadLettersOpen
+        eval_time: 110m
+        exp_alerts:
+          - exp_labels: {severity: ticket, group: g, topic: t}
+            exp_annotations:
+              summary: 'Dead letters of g on t have been open for 1h 49m 0s'
+              action: 'Run ackproxy dlq inspect --filter state=open. Fix the cause and replay them, or discard them.'
+              runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#deadlettersopen
+      - alertname: DeadLettersOpen
+        eval_time: 125m
+        exp_alerts:
+          - exp_labels: {severity: ticket, group: g, topic: t}
+            exp_annotations:
+              summary: 'Dead letters of g on t have been open for 2h 4m 0s'
+              action: 'Run ackproxy dlq inspect --filter state=open. Fix the cause and replay them, or discard them.'
+              runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#deadlettersopen
+      - alertname: DeadLettersOpen
+        eval_time: 132m
+        exp_alerts: []
+      - alertname: DeadLettersOpen
+        eval_time: 160m
+        exp_alerts: []
+  - name: DeadLettersOpen is quiet while each dead letter is handled within an hour
+    interval: 1m
+    input_series:
+      - {series: 'ackproxy_fleet_oldest_open_dead_letter_timestamp_seconds{instance="a",group="g",topic="t"}', values: '0x50 3000x50 stale'}
+      - {series: 'ackproxy_fleet_open_dead_letters{instance="a",group="g",topic="t"}', values: '1x101 0x9 stale'}
+    alert_rule_test:
+      - alertname: DeadLettersOpen
+        eval_time: 100m
+        exp_alerts: []
+      - alertname: DeadLettersOpen
+        eval_time: 150m
+        exp_alerts: []
   - name: AckproxyFleetPageCannotRead fires
     interval: 1m
     input_series:

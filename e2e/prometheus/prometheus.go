@@ -1,5 +1,5 @@
-// Package prometheus runs a real Prometheus with the shipped rules, and keeps the history of its alerts. It listens at a
-// fixed port, so it needs a network namespace of its own.
+// Package prometheus runs a real Prometheus with the shipped rules, and keeps the history of its alerts. Only one can
+// run in a process.
 package prometheus
 
 import (
@@ -21,8 +21,8 @@ import (
 	"github.com/ackproxy/ackproxy/e2e/kafka"
 )
 
-// Address is where it listens.
-const Address = "127.0.0.1:9090"
+// Address is where it listens. Set a free one before Start, unless the test has a network namespace of its own.
+var Address = "127.0.0.1:9090"
 
 // Alert is one time that an alert has fired.
 type Alert struct {

@@ -78,7 +78,7 @@ func (o *onCall) install(t *testing.T) {
 	values := strings.NewReplacer(
 		"monitoring: {enabled: true}\n", "",
 		"ackproxy}\n", "ackproxy, tag: previous}\n",
-		"    infer: true", "    too_large: on_failure\n    infer: true",
+		"deadLetters: {enabled: true}", "deadLetters: {enabled: true, config: {too_large: on_failure, infer: true}}",
 	)
 	script(t, o.dir, values.Replace(block(t, "helm install inject")))
 	o.setRules(t, "billing", firstRules)
