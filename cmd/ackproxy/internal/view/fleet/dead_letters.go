@@ -8,11 +8,13 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/view/live"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/view/openletters"
 	"github.com/ackproxy/ackproxy/internal/inspect/source"
 	"github.com/ackproxy/ackproxy/internal/util/contexts"
 	"github.com/ackproxy/ackproxy/internal/util/metriclabel"
 	"github.com/ackproxy/ackproxy/internal/util/panics"
+	"github.com/ackproxy/ackproxy/policy/dlq/redrive"
 )
 
 const (
@@ -47,6 +49,23 @@ func (w *deadLetterWatcher) current() *openletters.Result {
 		return nil
 	}
 	return &count.Result
+}
+
+func (w *deadLetterWatcher) ofGroup(group string) live.OpenDeadLetters {
+	result := w.current()
+	if result == nil {
+		return live.OpenDeadLetters{}
+	}
+
+	own := openletters.Result{Counts: slices.DeleteFunc(slices.Clone(result.Counts), func(c redrive.OpenCount) bool {
+		return c.Group != group
+	})}
+	records, oldest := own.Sum()
+	open := live.OpenDeadLetters{Records: records, IsComplete: result.Problem == ""}
+	if records > 0 {
+		open.OldestMs = time.Since(oldest).Milliseconds()
+	}
+	return open
 }
 
 // WatchDeadLetters counts the open dead letters of the selected groups, until ctx is cancelled.

@@ -62,6 +62,8 @@ func (*emptyLog) Close() error { return nil }
 func NewBrokersPage() *Page {
 	p := &Page{}
 	p.live = live.New(live.Config{
+		OpenDeadLetters: p.deadLetters.ofGroup,
+
 		Open:       func(ctx context.Context) source.Source { return &emptyLog{ctx: ctx} },
 		Brokers:    p.lag.Latest,
 		LagHistory: p.lag.History,
@@ -84,6 +86,8 @@ func NewPage(topic *kafkalog.Topic, warn source.Warn) *Page {
 	p := &Page{topic: topic, monitor: newMonitor()}
 	quiet := func(string) {} // the page's own reader reports the same
 	p.live = live.New(live.Config{
+		OpenDeadLetters: p.deadLetters.ofGroup,
+
 		Open: func(ctx context.Context) source.Source {
 			return topic.Follow(ctx, kafkalog.FollowOptions{
 				Backlog:     pageBacklog,

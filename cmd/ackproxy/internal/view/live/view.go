@@ -270,6 +270,9 @@ func (v *viewer) addPerSecondParts(parts map[string]any, m *model, now time.Time
 	if cfg.HasNoLog {
 		summary.dropAdviceAboutLogs()
 	}
+	if cfg.OpenDeadLetters != nil {
+		summary.Open = new(cfg.OpenDeadLetters(v.group))
+	}
 	summary.BeginsLate = summary.Since > 0 && m.analysis.missesWindowStart(report, now)
 
 	if summary.Lag != nil && !m.analysis.brokersQueriedAt.IsZero() {

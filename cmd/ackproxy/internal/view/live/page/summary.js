@@ -15,6 +15,7 @@ import { short } from './names.js';
  * @property {number} [lag_at] when the brokers told it
  * @property {number} [oldest_waiting_ms]
  * @property {number} [dead_letters]
+ * @property {{records: number, oldest_ms?: number, complete: boolean}} [open_dead_letters]
  * @property {number} [since] from when they are counted
  * @property {boolean} [incomplete] the page lacks lines
  * @property {number} [last_delivery]
@@ -70,7 +71,7 @@ export function titleWithoutNotes({ checks, lag, last_delivery, begins_late, ong
 export function notCovered({ checks, reasons, begins_late, since = 0, hasNoLog }, hasFindings, program = 'ackproxy') {
   if (hasNoLog) {
     const reason = !hasFindings && checks?.keeps_up === 'not_checked' ? reasons?.keeps_up ?? '' : '';
-    return `${reason} With an audit topic (${program} live --from), this page would also show records, members, failures and dead letters.`.trim();
+    return `${reason} With an audit topic (${program} live --from), this page would also show records, members and failures.`.trim();
   }
   const open = hasFindings ? [] : QUESTIONS.filter(question => checks?.[question] === 'not_checked').map(question => reasons?.[question] ?? '');
   if (begins_late) open.push(`This page has data only since ${clock(since)}. For earlier events, run ${program} report.`);
@@ -103,6 +104,16 @@ function lettersText({ dead_letters, incomplete }) {
 }
 
 /**
+ * Returns the number of open dead letters.
+ * @param {Summary} summary
+ * @returns {string}
+ */
+function openText({ open_dead_letters: open }) {
+  if (open?.complete) return number(open.records);
+  return open?.records ? `at least ${number(open.records)}` : 'not counted';
+}
+
+/**
  * Shows the head.
  * @param {Summary} summary
  * @param {import('./members.js').Groups} members
@@ -117,7 +128,10 @@ export function showSummary(summary, members) {
     lag_remark: lagRemark(summary),
     letters: lettersText(summary),
     letters_remark: summary.since ? `since ${clock(summary.since)}` : '',
+    open: openText(summary),
+    open_remark: summary.open_dead_letters?.oldest_ms ? `the oldest for ${lasting(summary.open_dead_letters.oldest_ms)}` : '',
   });
+  $('open-dead-letters').hidden = !summary.open_dead_letters;
   fields.name.title = summary.group;
   for (const question of QUESTIONS) {
     const [words, className] = resultOf(summary, question);
