@@ -26,6 +26,7 @@ groups:
             up == 0 and on (job, instance) last_over_time(ackproxy_build_info[1d])
             or up{job=~"(.*/)?ackproxy[^/]*", container!="live"} == 0
               unless on (job, instance) last_over_time(ackproxy_fleet_topic_up[1d])
+              unless on (job, instance) last_over_time(ackproxy_fleet_open_dead_letters_counted[1d])
             or up{container="ackproxy"} == 0 unless on (namespace, pod) ackproxy_build_info
           ) unless on (job, instance) ackproxy:symptom{alert="AckproxyCannotReachBrokers"}
         labels: {alert: AckproxyDown}
@@ -393,6 +394,7 @@ groups:
             or max by (group, topic) (last_over_time(ackproxy_fleet_oldest_open_dead_letter_timestamp_seconds[1d]))
               and on (group, topic) ALERTS{alertname="DeadLettersOpen"}
               unless on (group, topic) ackproxy_fleet_open_dead_letters
+              unless on () min(ackproxy_fleet_open_dead_letters_counted) == 1
           ) > 3600
         labels: {severity: ticket}
         annotations:
@@ -558,6 +560,7 @@ groups:
           max by (job, instance, namespace, pod) (
             ackproxy_fleet_topic_up == 0
             or up == 0 and on (job, instance) last_over_time(ackproxy_fleet_topic_up[1d])
+            or up == 0 and on (job, instance) last_over_time(ackproxy_fleet_open_dead_letters_counted[1d])
             or up{job=~"(.*/)?ackproxy[^/]*", container="live"} == 0
           )
         for: 5m

@@ -685,6 +685,25 @@ tests:
       - alertname: DeadLettersOpen
         eval_time: 150m
         exp_alerts: []
+  - name: ackproxy live without an audit topic is down, and finds no DLQ topic afterwards
+    interval: 1m
+    input_series:
+      - {series: 'up{job="ackproxy-live",instance="a"}', values: '1x70 0x19 1x20'}
+      - {series: 'ackproxy_fleet_open_dead_letters_counted{job="ackproxy-live",instance="a"}', values: '1x70 stale _x19 1x20'}
+      - {series: 'ackproxy_fleet_oldest_open_dead_letter_timestamp_seconds{job="ackproxy-live",instance="a",group="g",topic="t"}', values: '0x70 stale'}
+    alert_rule_test:
+      - alertname: AckproxyDown
+        eval_time: 85m
+        exp_alerts: []
+      - alertname: DeadLettersOpen
+        eval_time: 95m
+        exp_alerts: []
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 85m
+        exp_samples:
+          - {labels: '{alertname="AckproxyFleetPageCannotRead"}', value: 1}
+          - {labels: '{alertname="DeadLettersOpen"}', value: 1}
   - name: AckproxyFleetPageCannotRead fires
     interval: 1m
     input_series:

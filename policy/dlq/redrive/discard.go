@@ -170,7 +170,7 @@ func (d *discarder) queueDiscardEntry(dead *deadLetter) {
 		d.result.Duplicates++
 		return
 	}
-	if targets, _ := d.catalog.replays.find(dead.source); len(targets) > 0 {
+	if targets, _ := d.catalog.replays.find(dead.source, dead.Group); len(targets) > 0 {
 		d.replayed++
 	}
 

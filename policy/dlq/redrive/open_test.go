@@ -214,6 +214,26 @@ func TestStates(t *testing.T) {
 	r.wantOpen(map[string]int64{})
 }
 
+func TestReplayToAnotherTopicClosesOnlyItsGroups(t *testing.T) {
+	r := newOpenRig(t)
+	for offset := range 3 {
+		put(t, r.client, r.letter("billing", offset, letter.Full), r.letter("mail", offset, letter.Full))
+	}
+	replay := func(to string, terms ...string) {
+		_, err := Run(t.Context(), Options{Client: r.opts, Topic: "dlq.orders", To: to, Filter: r.filter(terms...)})
+		r.check(err)
+	}
+
+	replay("retry", "offset=0", "group=mail")
+	r.wantOpen(map[string]int64{"billing": 3, "mail": 2})
+	replay("retry", "offset=1")
+	r.wantOpen(map[string]int64{"billing": 2, "mail": 1})
+	replay("", "offset=2", "group=mail") // every group reads the source topic
+	r.wantOpen(map[string]int64{"billing": 1})
+	replay("", "state=open")
+	r.wantOpen(map[string]int64{})
+}
+
 func TestEachCopyIsFound(t *testing.T) {
 	r := newOpenRig(t)
 	var letters []*kgo.Record

@@ -10,8 +10,9 @@ import (
 // pastReplays says where the history's records were replayed to, and by whom. The zero value knows no replay.
 type pastReplays struct {
 	index   *recordIndex
-	targets map[string][]string                // by source topic, sorted
-	users   map[indexKey]unique.Handle[string] // who has made the latest replay, if that is known
+	targets map[string][]string                           // by source topic, sorted
+	users   map[indexKey]unique.Handle[string]            // who has made the latest replay, if that is known
+	groups  map[indexKey]unique.Handle[history.GroupList] // for whom it was made, unless for all
 }
 
 func newPastReplays() pastReplays {
@@ -19,6 +20,7 @@ func newPastReplays() pastReplays {
 		index:   newRecordIndex(),
 		targets: map[string][]string{},
 		users:   map[indexKey]unique.Handle[string]{},
+		groups:  map[indexKey]unique.Handle[history.GroupList]{},
 	}
 }
 
@@ -27,6 +29,11 @@ func (p pastReplays) addHistoryEntry(entry *history.Entry) {
 		return
 	}
 	key, _ := p.index.add(entry)
+	if entry.ForGroups == "" {
+		delete(p.groups, key)
+	} else {
+		p.groups[key] = unique.Make(entry.ForGroups)
+	}
 	if entry.User == "" {
 		delete(p.users, key)
 	} else {
@@ -38,12 +45,15 @@ func (p pastReplays) addHistoryEntry(entry *history.Entry) {
 	}
 }
 
-func (p pastReplays) find(source history.Entry) (targets, users []string) {
+// find returns the replays of a record that were made for a group.
+func (p pastReplays) find(source history.Entry, group string) (targets, users []string) {
 	for _, source.Target = range p.targets[source.Topic] {
 		key, _, found := p.index.lookupState(&source)
-		if found {
-			targets = append(targets, source.Target)
+		if groups, isLimited := p.groups[key]; !found || (isLimited && !groups.Value().Covers(group)) {
+			continue
 		}
+
+		targets = append(targets, source.Target)
 		if user, isKnown := p.users[key]; isKnown && !slices.Contains(users, user.Value()) {
 			users = append(users, user.Value())
 		}

@@ -135,11 +135,13 @@ func (r *redriver) indexDeadLetters(ctx context.Context, spans partitionSpans) e
 		if r.scope != "" && dead.Group == r.scope { // the brokers may not list that group
 			return r.groupNameInUseError()
 		}
-		if group := r.failedGroups.assignGroupBit(dead); r.needsReplay(dead) {
+		group := r.failedGroups.assignGroupBit(dead)
+		if r.needsReplay(dead) {
 			state.groupBits |= group
 		}
 		if r.needsReplay(dead) && r.excludedCause(dead) == "" && r.Filter.matchesDeadLetter(dead, r.now) {
 			state.flags |= flagSelected
+			state.selectedGroupBits |= group
 		}
 		if state.flags&flagSelected != 0 || dead.payloadRank > 0 || dead.LimitUnknown {
 			r.index.states[key] = state

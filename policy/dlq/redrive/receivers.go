@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/ackproxy/ackproxy/policy/dlq/internal/history"
 )
 
 // This file decides whether a replay reaches the groups in which a record has failed, and no others.
@@ -96,6 +98,27 @@ func (r *redriver) findRepeatingGroups(dead *deadLetter, groupBits uint16) (repe
 		}
 	}
 	return repeating
+}
+
+// findServedGroups returns the groups whose dead letters a replay closes. Another topic than the source serves only the
+// groups that the user has selected, and those that read it.
+func (r *redriver) findServedGroups(dead *deadLetter) history.GroupList {
+	if dead.source.Target == dead.Topic {
+		return ""
+	}
+
+	_, state, _ := r.index.lookupState(&dead.source)
+	var served []string
+	for i, group := range r.failedGroups[dead.Topic] {
+		readsTarget := r.readers != nil && slices.Contains(r.readers.byTopic[dead.source.Target], group)
+		if state.selectedGroupBits&(1<<i) != 0 || readsTarget {
+			served = append(served, group)
+		}
+	}
+	if r.failedGroups.groupBit(dead.Topic, dead.Group) == 0 {
+		served = append(served, dead.Group)
+	}
+	return history.JoinGroups(served)
 }
 
 // findUnsubscribedGroups returns the groups that wait for the record of a dead letter, if no group reads Options.To. By

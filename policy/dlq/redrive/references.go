@@ -164,8 +164,10 @@ func (r *sourceReplayer) addReference(dead *deadLetter, excludedCause string) {
 	r.references = append(r.references, ref)
 
 	key, state := r.lookupReferenceState(ref)
+	group := r.failedGroups.assignGroupBit(dead)
 	state.flags |= flagSelected
-	state.groupBits |= r.failedGroups.assignGroupBit(dead)
+	state.groupBits |= group
+	state.selectedGroupBits |= group
 	r.index.states[key] = state
 }
 

@@ -65,17 +65,31 @@ type Entry struct {
 	User string
 	// Note is why the user has discarded the record. It may be empty.
 	Note string
+	// ForGroups has the groups that a replay to another topic was made for. Empty: all.
+	ForGroups GroupList
 	// Originals is set for Copies since 0.16.0.
 	Originals Originals
+}
+
+// GroupList has names of groups, with a zero byte between them.
+type GroupList string
+
+// JoinGroups returns a list of some names.
+func JoinGroups(names []string) GroupList { return GroupList(strings.Join(names, "\x00")) }
+
+// Covers reports whether the list has a group, or is empty.
+func (l GroupList) Covers(group string) bool {
+	return l == "" || strings.Contains("\x00"+string(l)+"\x00", "\x00"+group+"\x00")
 }
 
 // MaxNoteBytes is the length of the longest note.
 const MaxNoteBytes = 500
 
 const (
-	exactHeader = "ackproxy.exact"
-	userHeader  = "ackproxy.user"
-	noteHeader  = "ackproxy.note"
+	exactHeader  = "ackproxy.exact"
+	userHeader   = "ackproxy.user"
+	noteHeader   = "ackproxy.note"
+	groupsHeader = "ackproxy.groups"
 )
 
 const version = 1
@@ -98,6 +112,9 @@ func (e *Entry) Record() *kgo.Record {
 	}
 	if e.Note != "" {
 		record.Headers = append(record.Headers, kgo.RecordHeader{Key: noteHeader, Value: []byte(e.Note)})
+	}
+	if e.ForGroups != "" {
+		record.Headers = append(record.Headers, kgo.RecordHeader{Key: groupsHeader, Value: []byte(e.ForGroups)})
 	}
 	if e.Originals.Topic != "" {
 		record.Headers = append(record.Headers,
@@ -134,6 +151,7 @@ func Parse(r *kgo.Record) (Entry, error) {
 		IsExact:   headerValue(r, exactHeader) == "true",
 		User:      username.Clean(headerValue(r, userHeader)),
 		Note:      username.CleanText(headerValue(r, noteHeader), MaxNoteBytes),
+		ForGroups: GroupList(headerValue(r, groupsHeader)),
 		Originals: parseOriginals(headerValue(r, originalsHeader)),
 	}, cmp.Or(err1, err2, err3, err4)
 }

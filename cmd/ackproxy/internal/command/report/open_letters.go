@@ -57,6 +57,9 @@ func (o *options) countOpenDeadLetters(cmd *cobra.Command, d *document, log *ana
 	defer cancel()
 	open := &openDeadLetters{Result: counter.Count(ctx, shown, time.Now().Add(countTimeout*2/3))}
 	if len(open.Topics) == 0 && open.Problem == "" {
+		if cmd.Flags().Changed("dlq-topic") {
+			return newUnknownCount("no topic matches --dlq-topic")
+		}
 		return nil
 	}
 
@@ -125,7 +128,7 @@ func (p *printer) printOpenDeadLetters(open *openDeadLetters) {
 		p.printWrapped(term.Plain, "", "", "Open dead letters were not counted: "+term.Visible(open.Problem)+".")
 		return
 	case total == 0:
-		p.printWrapped(term.Plain, "", "", "No dead letter is open.")
+		p.printWrapped(term.Plain, "", "", "No dead letter is open in the DLQ topics.")
 		return
 	}
 

@@ -60,5 +60,6 @@ func TestOpenDeadLettersOfAnyAge(t *testing.T) {
 	if _, err := redrive.Discard(t.Context(), redrive.DiscardOptions{Client: options, Topic: "dlq.orders"}); err != nil {
 		t.Fatal(err)
 	}
-	want("", "No dead letter is open.")
+	want("", "No dead letter is open in the DLQ topics.")
+	want("--dlq-topic dlq-{topic}", "were not counted: no topic matches")
 }

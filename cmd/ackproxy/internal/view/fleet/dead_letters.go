@@ -24,6 +24,8 @@ const (
 )
 
 var (
+	countedDesc = registerDesc("open_dead_letters_counted",
+		"1 while the count of open dead letters is current, and no DLQ topic is known to be missing from it. Otherwise 0.")
 	openDesc = registerDesc("open_dead_letters",
 		"Records whose dead letter is neither replayed, discarded nor accepted later. Absent if there has been no dead letter, and while the number is unknown.",
 		"group", "topic")
@@ -107,11 +109,19 @@ func (p *Page) topicsOfGroups() (known []openletters.GroupTopic) {
 			}
 		}
 	}
+	for _, topic := range p.live.LatestTopics() { // the brokers may hide a group that the audit log has
+		known = append(known, openletters.GroupTopic{Group: topic.Group, Topic: topic.Topic})
+	}
 	return slices.Compact(known)
 }
 
 func (p *Page) collectOpenDeadLetters(out chan<- prometheus.Metric) {
 	result := p.deadLetters.current()
+	counted := 0.0
+	if result != nil && result.Problem == "" {
+		counted = 1
+	}
+	out <- prometheus.MustNewConstMetric(countedDesc, prometheus.GaugeValue, counted)
 	if result == nil {
 		return
 	}

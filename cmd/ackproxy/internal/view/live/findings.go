@@ -72,6 +72,12 @@ func (l *Live) Report() *findings.Report {
 	return report
 }
 
+// LatestTopics returns the topics of the latest report, and computes none. Do not change them.
+func (l *Live) LatestTopics() (topics []findings.Topic) {
+	l.withFeed(func(f *feed) { topics = f.model.analysis.latest.Topics })
+	return topics
+}
+
 // TopicsWithoutGroup calls the method of that name on the ledger of the last minutes.
 func (l *Live) TopicsWithoutGroup(lacks func(group string) bool) (topics []string) {
 	l.withFeed(func(f *feed) { topics = f.model.analysis.analyzer.TopicsWithoutGroup(lacks) })

@@ -130,7 +130,7 @@ func (c *Cluster) expectedTopics(known []GroupTopic) []string {
 	var names []string
 	for _, scheme := range c.Schemes {
 		for _, k := range known {
-			if !scheme.Matches(k.Topic) { // by default, a dead letter gets no dead letter
+			if k.Topic != "" && !scheme.Matches(k.Topic) { // by default, a dead letter gets no dead letter
 				names = append(names, scheme.UsualTopics(k.Group, k.Topic)...)
 			}
 		}
