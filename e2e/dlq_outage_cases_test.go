@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/ackproxy/ackproxy/e2e/attack"
@@ -131,9 +132,6 @@ func (c *modeCase) spooled() {
 
 // drained checks the mode spool after the repair: both dead letters reach their topic.
 func (c *modeCase) drained() {
-	if !c.rejectsAlone() { // those were checked before: brokers throttle only for some seconds
-		c.spooled()
-	}
 	bootstrap := c.source.Bootstrap()
 	if c.failure != "throttled" {
 		bootstrap = c.fakes.Bootstrap(c.failure)
@@ -174,7 +172,48 @@ func (c *modeCase) letters(bootstrap string) {
 	}
 }
 
-// again checks the mode release: both records are redelivered, and their Reject at the last delivery is withheld.
+// pausesGroup reports whether the dead letters have no place. One that is too large would never get any.
+func (c *modeCase) pausesGroup() bool {
+	return c.mode != "spool" && c.mode != "forward" && c.failure != "large"
+}
+
+// isPaused checks that released records keep their attempts during the fault.
+func (c *modeCase) isPaused() {
+	c.awaitLog("dead letters wait in memory")
+	if c.mode != "release" || c.failure == "throttled" { // throttling ends by itself
+		return
+	}
+	if got, err := c.hand.Fetch(within(c.t, 2*time.Second), 1, 1); err == nil {
+		c.wrong("came during the fault: %v", got)
+	}
+}
+
+// resumesAfterRepair does not wait for the end of throttling, which can take a minute.
+func (c *modeCase) resumesAfterRepair() bool {
+	if c.failure == "throttled" {
+		return false
+	}
+	if err := c.fakes.Repair(c.t.Context(), c.failure, "dlq."+c.topic); err != nil {
+		c.wrong("%v", err)
+		return false
+	}
+	return c.awaitLog("have a place again")
+}
+
+func (c *modeCase) awaitLog(text string) bool {
+	err := testkit.Until(within(c.t, time.Minute), text, func(context.Context) bool {
+		return slices.ContainsFunc(strings.Split(c.gateway.Logs(1000), "\n"), func(line string) bool {
+			return strings.Contains(line, text) && strings.Contains(line, `"group":"`+c.topic+`"`)
+		})
+	})
+	if err != nil {
+		c.wrong("%v", err)
+	}
+	return err == nil
+}
+
+// again checks the mode release: both records are redelivered. Their Reject at the last delivery is withheld if the
+// fault lasts, and otherwise gets dead letters.
 func (c *modeCase) again() {
 	got := c.fetch(1, 2)
 	if want := fmt.Sprint(map[tap.Target]map[int64]int16{c.partition(0): {3: 2, 4: 2}}); fmt.Sprint(got) != want {
@@ -182,10 +221,14 @@ func (c *modeCase) again() {
 	}
 	c.forget()
 	x, err := c.hand.Acknowledge(attack.Ack{First: 3, Last: 4, Types: attack.Rejects})
-	if err != nil || x.Codes[c.partition(0)] != storageError {
+	switch {
+	case err != nil || (x.Codes[c.partition(0)] == storageError) == c.pausesGroup():
 		c.wrong("told %+v, %v", x, err)
+	case c.pausesGroup():
+		c.letters(c.fakes.Bootstrap(c.failure))
+	default:
+		c.unsent(0)
 	}
-	c.unsent(0)
 }
 
 // comesBack checks the mode withhold: nothing of the partition was settled, and all its records are redelivered after

@@ -23,15 +23,16 @@ import (
 
 // failureModes has the settings for a dead letter that cannot be written, and the expected fates of the offsets of all
 // cases together. Each case rejects two records. The throttled case rejects one more before, which is produced.
+// A mode without "produced" pauses its groups, and writes some dead letters whenever their faults end.
 var failureModes = []struct {
 	name, config string
 	fates        map[string]int
 }{
 	{"spool", "on_failure: [spool, release, withhold]", map[string]int{"spooled": 8, "produced": 3}}, // a record that is too large goes without its payload
-	{"release", "too_large: on_failure, on_failure: [release, withhold]", map[string]int{"released": 10, "withheld": 10, "produced": 1}},
-	{"withhold", "too_large: on_failure, on_failure: [withhold]", map[string]int{"withheld": 10, "produced": 1}},
+	{"release", "too_large: on_failure, on_failure: [release, withhold]", map[string]int{"released": 10, "withheld": 2}},
+	{"withhold", "too_large: on_failure, on_failure: [withhold]", map[string]int{"withheld": 10}},
 	{"forward", "too_large: on_failure, on_failure: [forward]", map[string]int{"forwarded": 10, "produced": 1}},
-	{"close", "too_large: on_failure, on_failure: [close]", map[string]int{"closed": 10, "produced": 1}},
+	{"close", "too_large: on_failure, on_failure: [close]", map[string]int{"closed": 10}},
 }
 
 // failures has the faults of the dead-letter topics. "slow" answers only after its repair.
@@ -98,12 +99,28 @@ func TestDeadLetterFailures(t *testing.T) {
 		all.Wait()
 	}
 	each(func(c *modeCase) func() { return map[bool]func(){false: c.reject}[c.rejectsAlone()] })
-	each(func(c *modeCase) func() { return map[string]func(){"release": c.again}[c.mode] })
+	each(func(c *modeCase) func() {
+		if c.mode == "spool" && !c.rejectsAlone() { // those were checked before: brokers throttle only for some seconds
+			return c.spooled
+		}
+		return map[bool]func(){true: c.isPaused}[c.pausesGroup()]
+	})
 	each(func(c *modeCase) func() { // from here on, faults may be repaired
-		return map[string]func(){"spool": c.drained, "withhold": c.comesBack, "forward": c.gone, "close": c.reconnects}[c.mode]
+		next := map[string]func(){
+			"spool": c.drained, "release": c.again, "withhold": c.comesBack, "forward": c.gone, "close": c.reconnects,
+		}[c.mode]
+		return func() {
+			if !c.pausesGroup() || c.resumesAfterRepair() {
+				next()
+			}
+		}
 	})
 	for _, m := range failureModes {
-		if got, err := outage.Fates(t.Context(), r.ready[m.name]); err != nil || fmt.Sprint(got) != fmt.Sprint(m.fates) {
+		got, err := outage.Fates(t.Context(), r.ready[m.name])
+		if m.fates["produced"] == 0 {
+			delete(got, "produced")
+		}
+		if err != nil || fmt.Sprint(got) != fmt.Sprint(m.fates) {
 			t.Errorf("%s: offsets by what became of them are %v instead of %v, %v", m.name, got, m.fates, err)
 		}
 	}
@@ -153,7 +170,7 @@ func (r *modesRig) start(t *testing.T, mode, config string) {
 		clusters = append(clusters, fmt.Sprintf("%s: {bootstrap: [%q]}", f, bootstrap))
 		rules = append(rules, fmt.Sprintf("{match: {topic: %q}, cluster: %s}", "*-"+f, f))
 	}
-	text := fmt.Sprintf("policies:\n- name: dlq\n  builtin: dlq\n  config: {cluster: {bootstrap: [%q]}, source: {bootstrap: [%[1]q]}, clusters: {%s}, rules: [%s], budget: %v, %s}\n",
+	text := fmt.Sprintf("policies:\n- name: dlq\n  builtin: dlq\n  config: {cluster: {bootstrap: [%q]}, source: {bootstrap: [%[1]q]}, clusters: {%s}, rules: [%s], budget: %v, create: false, infer: false, %s}\n",
 		r.source.Bootstrap(), strings.Join(clusters, ", "), strings.Join(rules, ", "), modesBudget, config)
 	path := filepath.Join(dir(t), "ackproxy.yaml")
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {

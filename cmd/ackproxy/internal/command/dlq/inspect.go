@@ -51,7 +51,7 @@ Exit codes:
   1  something could not be read
   2  the configuration or the command line is wrong` + clusterHelp + filterHelp,
 		Example: `  ackproxy dlq inspect -c ackproxy.yaml
-  ackproxy dlq inspect --bootstrap localhost:9092 --topic dlq.orders --filter newer=1h --letters -o json
+  ackproxy dlq inspect --bootstrap-server localhost:9092 --topic dlq.orders --filter newer=1h --letters -o json
   ackproxy dlq inspect --spool /var/lib/ackproxy/dlq-dlq`,
 		Args: cobra.NoArgs,
 	}

@@ -28,9 +28,9 @@ func TestPluginsList(t *testing.T) {
 		fmt.Sprintf(`{"name":"mine","kind":"plugin","path":%q,"sha256":%q,"checksum_ok":true,"on_failure":"close","timeout":"70ms","problems":[]}`,
 			path, sum),
 		`{"name":"edge","kind":"builtin","builtin":"endpoints","checksum_ok":true,"on_failure":"","timeout":"","problems":[]}`,
-		`{"name":"dead","kind":"builtin","builtin":"dlq","checksum_ok":true,"on_failure":"respond","timeout":"","problems":[]}`,
 		fmt.Sprintf(`{"name":"changed","kind":"plugin","path":%q,"sha256":%q,"checksum_ok":false,"on_failure":"forward","timeout":"","problems":["sha256: %s has %s"]}`,
 			path, strings.Repeat("0", 64), path, sum),
+		`{"name":"dead","kind":"builtin","builtin":"dlq","checksum_ok":true,"on_failure":"respond","timeout":"","problems":[]}`,
 	}
 
 	if r.Status != 1 || r.Out != strings.Join(want, "\n")+"\n" || r.Err != "" {
