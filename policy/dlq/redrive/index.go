@@ -27,7 +27,7 @@ type indexKey [4]uint32
 type recordState struct {
 	topicID, checksum uint32 // 0: not known
 	groupBits         uint16 // a bit for each group that has a dead letter; see failedGroups
-	selectedGroupBits uint16 // those of groupBits whose dead letter the run has selected
+	selectedGroupBits uint16 // a bit for each group whose dead letter the run has selected
 	payloadRank       uint8  // rank of the fullest dead letter
 	flags             uint8
 }
