@@ -43,6 +43,8 @@ func TestOpenDeadLetters(t *testing.T) {
 
 	counting := f.addReader(alice, group, f.dlq)
 	blind := f.addReader(bob, group)
+	f.must(f.cluster.Allow(f.ctx, kadm.NewACLs().Allow("User:"+bob).AllowHosts().
+		ResourcePatternType(kadm.ACLPatternLiteral).Topics(f.dlq).Operations(kadm.OpDescribe)))
 	countingAdmin, blindAdmin := f.startLive(counting, group), f.startLive(blind, group)
 	prometheus.Address = testkit.UnusedAddress(t)
 	server, err := prometheus.Start(f.ctx, dir(t),

@@ -37,18 +37,18 @@ func (index copyIndex) addHistoryEntry(entry *history.Entry) {
 		return
 	}
 
-	source := topicPartition{topic: originals.Topic, partition: originals.Partition}
 	target := copyTarget{sourceTopicID: originals.TopicID, topic: entry.Topic}
-	if index[source] == nil {
-		index[source] = map[copyTarget]*ranges.Map[copyShift]{}
-	}
-	if index[source][target] == nil {
-		index[source][target] = new(ranges.Map[copyShift])
-	}
+	for i, place := range originals.ParsePlaces() {
+		source := topicPartition{topic: originals.Topic, partition: place.Partition}
+		if index[source] == nil {
+			index[source] = map[copyTarget]*ranges.Map[copyShift]{}
+		}
+		if index[source][target] == nil {
+			index[source][target] = new(ranges.Map[copyShift])
+		}
 
-	for i, offset := range originals.ParseOffsets() {
-		shift := copyShift{isSet: true, partition: entry.Partition, offsets: entry.Offset + int64(i) - offset}
-		index[source][target].Set(offset, offset, shift)
+		shift := copyShift{isSet: true, partition: entry.Partition, offsets: entry.Offset + int64(i) - place.Offset}
+		index[source][target].Set(place.Offset, place.Offset, shift)
 	}
 }
 
@@ -74,14 +74,14 @@ func compareCopyTargets(a, b copyTarget) int {
 // FindCopies returns the copies that some replays have written. Of each replay, it needs the record and the Target. A
 // replay before 0.16.0 has left no trace of its copy.
 func FindCopies(ctx context.Context, opts []kgo.Opt, replays []Replay, warn func(string)) (map[Replay][]Copy, error) {
-	wanted := map[topicPartition]bool{}
+	wanted := map[string]bool{}
 	for _, replay := range replays {
-		wanted[topicPartition{topic: replay.Topic, partition: replay.Partition}] = true
+		wanted[replay.Topic] = true
 	}
 
 	index := copyIndex{}
 	err := readHistory(ctx, opts, func(entry *history.Entry) {
-		if wanted[topicPartition{topic: entry.Originals.Topic, partition: entry.Originals.Partition}] {
+		if wanted[entry.Originals.Topic] {
 			index.addHistoryEntry(entry)
 		}
 	}, warn)

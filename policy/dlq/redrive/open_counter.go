@@ -13,7 +13,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ackproxy/ackproxy/internal/kafka/kafkaread"
 	"github.com/ackproxy/ackproxy/policy/dlq/internal/history"
@@ -94,22 +93,59 @@ func (c *OpenCounter) Count(ctx context.Context, expected []string, readUntil ti
 	names := slices.DeleteFunc(topics.Names(), func(name string) bool {
 		return name == history.Topic || !c.IsDLQTopic(name)
 	})
-	isUnexpected := func(name string) bool { return !slices.Contains(expected, name) }
-	names = slices.Concat(slices.DeleteFunc(slices.Clone(names), isUnexpected),
-		slices.DeleteFunc(names, func(name string) bool { return !isUnexpected(name) }))
 	result.Topics = names
-
-	if err := c.readNewLetters(ctx, topics, names, readUntil, &result); err != nil {
+	unread, err := c.followTopics(ctx, topics, names)
+	if err != nil {
 		return OpenCounts{}, err
 	}
-	if len(c.open) > 0 { // after the dead letters, so that none is called open whose entry exists
+	isUnreadable, err := findUnreadableTopics(ctx, c.client.Client, slices.Collect(maps.Keys(unread)))
+	if err != nil {
+		return OpenCounts{}, fmt.Errorf("describe the dead-letter topics: %w", err)
+	}
+
+	// The expected topics get their history before other teams' dead letters use up the time.
+	for _, isExpected := range []bool{true, false} {
+		for name, ends := range unread {
+			if slices.Contains(expected, name) != isExpected {
+				continue
+			}
+
+			err := error(kerr.TopicAuthorizationFailed)
+			if !isUnreadable[name] {
+				err = c.readTopic(ctx, name, topics[name].ID, ends, readUntil)
+			}
+			if err := result.addReadError(name, err); err != nil {
+				return OpenCounts{}, err
+			}
+		}
+
+		// after the dead letters, so that none is called open whose entry exists
 		if err := c.readNewHistory(ctx, topics[history.Topic].ID); err != nil {
 			return OpenCounts{}, err
 		}
 	}
 
+	// A user who reads the expected topics is not meant to read other teams' topics.
+	isRead := func(name string) bool { return topics.Has(name) && !slices.Contains(result.Denied, name) }
+	if slices.ContainsFunc(expected, isRead) {
+		result.Denied = slices.DeleteFunc(result.Denied, func(name string) bool { return !slices.Contains(expected, name) })
+	}
+
 	result.Counts = c.sumCounts()
 	return result, nil
+}
+
+// addReadError notes why a topic was not read to its end. It returns an error after which nothing is known.
+func (r *OpenCounts) addReadError(topic string, err error) error {
+	switch {
+	case errors.Is(err, kerr.TopicAuthorizationFailed):
+		r.Denied = append(r.Denied, topic)
+	case errors.Is(err, errTimeIsUp):
+		r.IsCut = true
+	case err != nil:
+		return fmt.Errorf("read %s: %w", topic, err)
+	}
+	return nil
 }
 
 func (c *OpenCounter) connect() (err error) {
@@ -136,15 +172,11 @@ func (c *OpenCounter) findHiddenTopics(
 		_, isChecked := c.isHidden[name]
 		return isChecked || visible.Has(name)
 	})
-	if len(unchecked) > 0 {
-		errs, err := describeTopicErrors(ctx, c.client.Client, unchecked)
-		if err != nil {
-			return nil, fmt.Errorf("describe the dead-letter topics: %w", err)
-		}
-		for name, err := range errs {
-			c.isHidden[name] = errors.Is(err, kerr.TopicAuthorizationFailed)
-		}
+	isHidden, err := findUnreadableTopics(ctx, c.client.Client, unchecked)
+	if err != nil {
+		return nil, fmt.Errorf("describe the dead-letter topics: %w", err)
 	}
+	maps.Copy(c.isHidden, isHidden)
 
 	for _, name := range expected {
 		if c.isHidden[name] && !visible.Has(name) && !slices.Contains(hidden, name) {
@@ -154,14 +186,12 @@ func (c *OpenCounter) findHiddenTopics(
 	return hidden, nil
 }
 
-// readNewLetters notes in result what it could not read.
-func (c *OpenCounter) readNewLetters(
+// followTopics returns the ends of the topics that have new dead letters.
+func (c *OpenCounter) followTopics(
 	ctx context.Context,
 	topics kadm.TopicDetails,
 	names []string,
-	readUntil time.Time,
-	result *OpenCounts,
-) (err error) {
+) (unread kadm.ListedOffsets, err error) {
 	var starts, ends kadm.ListedOffsets
 	if len(names) > 0 { // no name would mean all topics
 		admin := kadm.NewClient(c.client.Client)
@@ -169,26 +199,20 @@ func (c *OpenCounter) readNewLetters(
 			ends, err = admin.ListCommittedOffsets(ctx, names...)
 		}
 		if err = cmp.Or(err, starts.Error(), ends.Error()); err != nil {
-			return fmt.Errorf("list the offsets of the dead-letter topics: %w", err)
+			return nil, fmt.Errorf("list the offsets of the dead-letter topics: %w", err)
 		}
 	}
 
+	unread = kadm.ListedOffsets{}
 	present := map[dlqPartition]bool{}
 	for _, name := range names {
 		for partition, end := range ends[name] {
 			key := dlqPartition{topicID: topics[name].ID, partition: partition}
 			present[key] = true
 			c.followPartition(key, starts[name][partition].Offset, end.Offset)
-		}
-
-		err := c.readTopic(ctx, name, topics[name].ID, ends[name], readUntil)
-		switch {
-		case errors.Is(err, kerr.TopicAuthorizationFailed):
-			result.Denied = append(result.Denied, name)
-		case errors.Is(err, errTimeIsUp):
-			result.IsCut = true
-		case err != nil:
-			return fmt.Errorf("read %s: %w", name, err)
+			if c.partitions[key].next < end.Offset {
+				unread[name] = ends[name]
+			}
 		}
 	}
 
@@ -197,7 +221,7 @@ func (c *OpenCounter) readNewLetters(
 			c.forgetPartition(key)
 		}
 	}
-	return nil
+	return unread, nil
 }
 
 var errTimeIsUp = errors.New("the time for reading is up")
@@ -302,6 +326,9 @@ func (c *OpenCounter) addLetter(record *kgo.Record, followed *followedPartition)
 // readNewHistory reads up to an open transaction, because a redrive's entries count only after its commit. topicID is
 // zero if the history is missing or hidden.
 func (c *OpenCounter) readNewHistory(ctx context.Context, topicID kadm.TopicID) error {
+	if len(c.open) == 0 {
+		return nil
+	}
 	if c.history == nil || !c.history.readable || c.history.topic.ID != topicID {
 		log, denied, err := openHistory(ctx, c.client, "", func(string) {})
 		if denied != nil {
@@ -357,25 +384,4 @@ func (c *OpenCounter) sumCounts() []OpenCount {
 	return slices.SortedFunc(maps.Values(sums), func(a, b OpenCount) int {
 		return cmp.Or(cmp.Compare(a.Group, b.Group), cmp.Compare(a.Topic, b.Topic))
 	})
-}
-
-// describeTopicErrors returns the error of each topic, which is nil if the user sees it.
-func describeTopicErrors(ctx context.Context, client *kgo.Client, names []string) (map[string]error, error) {
-	request := kmsg.NewPtrMetadataRequest()
-	for _, name := range names {
-		request.Topics = append(request.Topics, kmsg.MetadataRequestTopic{Topic: &name})
-	}
-
-	response, err := request.RequestWith(ctx, client)
-	if err != nil {
-		return nil, err
-	}
-
-	errs := map[string]error{}
-	for _, topic := range response.Topics {
-		if topic.Topic != nil {
-			errs[*topic.Topic] = kerr.ErrorForCode(topic.ErrorCode)
-		}
-	}
-	return errs, nil
 }

@@ -236,16 +236,26 @@ func TestReplayToAnotherTopicClosesOnlyItsGroups(t *testing.T) {
 
 func TestEachCopyIsFound(t *testing.T) {
 	r := newOpenRig(t)
+	_, err := kadm.NewClient(r.client).CreateTopic(t.Context(), 1, 1, nil, "narrow")
+	r.check(err)
 	var letters []*kgo.Record
 	for _, offset := range rand.New(rand.NewPCG(1, 0)).Perm(2000)[:1500] {
-		letters = append(letters, r.letter("billing", offset, letter.Full))
+		record := r.letter("billing", offset, letter.Full)
+		record.Partition = 0
+		letters = append(letters, record)
 	}
-	put(t, r.client, letters...)
+	put(t, r.client, letters[:500]...)
 	r.redrive(false)
+	put(t, r.client, letters[500:]...)
+	_, err = Run(t.Context(), Options{Client: r.opts, Topic: "dlq.orders", To: "narrow", Filter: r.filter("state=open")})
+	r.check(err)
+	if entries := len(all(t, r.opts, HistoryTopic)); entries > 1700 {
+		t.Errorf("got %d entries for 1,500 replays, want few for their copies", entries)
+	}
 
 	values := map[string]string{}
-	for _, record := range all(t, r.opts, "orders") {
-		values[fmt.Sprintf("orders/%d/%d", record.Partition, record.Offset)] = string(record.Value)
+	for _, record := range append(all(t, r.opts, "orders"), all(t, r.opts, "narrow")...) {
+		values[fmt.Sprintf("%s/%d/%d", record.Topic, record.Partition, record.Offset)] = string(record.Value)
 	}
 	for _, l := range r.inspect() {
 		if values[l.Copies] != fmt.Sprint(l.SourceOffset) {
@@ -339,7 +349,7 @@ func TestLongHistoryOfOtherTopicsIsNotKept(t *testing.T) {
 	r.redrive(false, "offset=0")
 	r.accept("billing", 1)
 	var others []*kgo.Record
-	for offset := range int64(maxUnfilteredEntries) {
+	for offset := range int64(minUnfilteredEntries) {
 		entry := history.Entry{Kind: history.Replayed, Topic: "other", Target: "other", Offset: offset, Value: 1}
 		others = append(others, entry.Record())
 	}

@@ -13,11 +13,15 @@ import (
 // One history serves a whole cluster, but a command needs only the entries about the source topics of its dead letters.
 // Finding these topics means reading the dead letters once more, which is not worth it for a short history.
 
-// maxUnfilteredEntries is the length of a history that takes at most about 10 MiB.
-const maxUnfilteredEntries = 50_000
+// A history is kept whole if it has at most four entries for each dead letter, within these bounds. An entry takes
+// about 200 bytes.
+const (
+	minUnfilteredEntries = 50_000
+	maxUnfilteredEntries = 400_000
+)
 
 // isLong reports whether the history should be filtered by source topic.
-func (h *historyLog) isLong(ctx context.Context) (bool, error) {
+func (h *historyLog) isLong(ctx context.Context, deadLetters int64) (bool, error) {
 	if !h.readable {
 		return false, nil
 	}
@@ -25,12 +29,13 @@ func (h *historyLog) isLong(ctx context.Context) (bool, error) {
 	if err != nil {
 		return false, fmt.Errorf("topic %s: %w", history.Topic, err)
 	}
-	return ends[0] > maxUnfilteredEntries, nil
+	return ends[0] > min(max(4*deadLetters, minUnfilteredEntries), maxUnfilteredEntries), nil
 }
 
 // keepSourceTopicsOf limits the catalog to the source topics of some dead letters, if the history is long.
 func (c *catalog) keepSourceTopicsOf(ctx context.Context, h *historyLog, deadLetters partitionSpans) error {
-	if isLong, err := h.isLong(ctx); !isLong {
+	_, count := deadLetters.progress()
+	if isLong, err := h.isLong(ctx, count); !isLong {
 		return err
 	}
 

@@ -7,63 +7,75 @@ import (
 	"github.com/ackproxy/ackproxy/internal/util/ranges"
 )
 
-// originalsHeader is TOPIC TOPIC-ID PARTITION OFFSETS, with spaces between the fields.
+// originalsHeader is TOPIC TOPIC-ID PLACES, with spaces between the fields.
 const originalsHeader = "ackproxy.originals"
 
-// MaxOffsetsBytes keeps an entry far below the smallest limits of topics.
-const MaxOffsetsBytes = 512
+// maxPlacesBytes keeps an entry far below the smallest limits of topics.
+const maxPlacesBytes = 512
 
 // Originals names the records whose copies an entry of the kind Copies has. The zero value names none.
 type Originals struct {
 	Topic, TopicID string
-	Partition      int32
 
-	// offsets has a number for each copy, with commas between them: the offset of its original, minus the one before.
-	offsets string
-	last    int64
+	// places has an item for each copy, with commas between them: the offset of its original, minus the one before.
+	// PARTITION: precedes that if the partition differs from the one before. Both begin at 0.
+	places string
+	last   Place
+}
+
+// Place is where an original is in its topic.
+type Place struct {
+	Partition int32
+	Offset    int64
 }
 
 // Append adds the original of the next copy.
-func (o *Originals) Append(offset int64) {
-	if o.offsets != "" {
-		o.offsets += ","
+func (o *Originals) Append(place Place) {
+	if o.places != "" {
+		o.places += ","
 	}
-	o.offsets += strconv.FormatInt(offset-o.last, 10)
-	o.last = offset
+	if place.Partition != o.last.Partition {
+		o.places += strconv.Itoa(int(place.Partition)) + ":"
+	}
+	o.places += strconv.FormatInt(place.Offset-o.last.Offset, 10)
+	o.last = place
 }
 
 // IsFull reports whether the next copy needs a new entry.
-func (o *Originals) IsFull() bool { return len(o.offsets) >= MaxOffsetsBytes }
+func (o *Originals) IsFull() bool { return len(o.places) >= maxPlacesBytes }
 
-// ParseOffsets returns the offset of each copy's original. It ends at the first number that is wrong.
-func (o *Originals) ParseOffsets() (offsets []int64) {
-	var offset int64
-	for text := range strings.SplitSeq(o.offsets, ",") {
-		difference, err := strconv.ParseInt(text, 10, 64)
-		offset += difference
-		if err != nil || offset < 0 || offset > ranges.Max {
+// ParsePlaces returns the place of each copy's original. It ends at the first item that is wrong.
+func (o *Originals) ParsePlaces() (places []Place) {
+	var place Place
+	for item := range strings.SplitSeq(o.places, ",") {
+		if partitionText, rest, hasPartition := strings.Cut(item, ":"); hasPartition {
+			partition, err := strconv.ParseInt(partitionText, 10, 32)
+			if err != nil {
+				break
+			}
+			place.Partition = int32(partition)
+			item = rest
+		}
+
+		difference, err := strconv.ParseInt(item, 10, 64)
+		place.Offset += difference
+		if err != nil || place.Offset < 0 || place.Offset > ranges.Max {
 			break
 		}
-		offsets = append(offsets, offset)
+		places = append(places, place)
 	}
-	return offsets
+	return places
 }
 
-func (o *Originals) format() string {
-	return strings.Join([]string{o.Topic, o.TopicID, strconv.Itoa(int(o.Partition)), o.offsets}, " ")
-}
+func (o *Originals) format() string { return o.Topic + " " + o.TopicID + " " + o.places }
 
 func parseOriginals(text string) Originals {
 	if text == "" {
 		return Originals{}
 	}
 	fields := strings.Split(text, " ")
-	if len(fields) != 4 {
+	if len(fields) != 3 {
 		return Originals{}
 	}
-	partition, err := strconv.ParseInt(fields[2], 10, 32)
-	if err != nil {
-		return Originals{}
-	}
-	return Originals{Topic: fields[0], TopicID: fields[1], Partition: int32(partition), offsets: fields[3]}
+	return Originals{Topic: fields[0], TopicID: fields[1], places: fields[2]}
 }

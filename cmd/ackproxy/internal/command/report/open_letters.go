@@ -41,7 +41,7 @@ func (o *options) countOpenDeadLetters(cmd *cobra.Command, d *document, log *ana
 	var counter *openletters.Counter
 	clusters, err := o.from.DeadLetterClusters(cmd, *o.source)
 	if err == nil {
-		counter, err = openletters.New(clusters, nil)
+		counter, err = openletters.New(clusters, func(group string) bool { return o.group == "" || group == o.group })
 	}
 	if err != nil {
 		return newUnknownCount(err.Error())

@@ -97,6 +97,15 @@ func findingsDuringOutage(r, before *findings.Report, o *Outage) []findings.Find
 
 	kept := slices.DeleteFunc(r.Findings, func(f findings.Finding) bool { return !isStated(&f) })
 	for _, f := range before.Findings {
+		hasLag := func(t findings.Topic) bool {
+			return t.Group == f.Group && t.Topic == f.Topic && t.Lag != nil && *t.Lag > 0
+		}
+		wasBehind := f.Kind == findings.Behind && !isStated(&f) && f.Since.Before(o.Since)
+		if wasBehind && slices.ContainsFunc(r.Topics, hasLag) { // the brokers of the records still respond
+			kept = append(kept, f)
+			continue
+		}
+
 		// An outage is noticed some seconds late, so the last report can already have its effects.
 		mayBeEffect := f.Kind == findings.Behind || f.Since.After(o.Since)
 		if isStated(&f) || mayBeEffect {

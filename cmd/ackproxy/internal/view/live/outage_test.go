@@ -51,6 +51,20 @@ func TestOutageBlamesNobodyElse(t *testing.T) {
 	}
 }
 
+func TestBacklogOutlastsAnOutageOfTheAuditTopicAlone(t *testing.T) {
+	began := time.Now()
+	before := &findings.Report{Findings: []findings.Finding{
+		{Kind: findings.Behind, Group: "billing", Ongoing: true, Since: began.Add(-time.Hour)},
+	}}
+	for lag, want := range map[*int64]int{new(int64(5)): 1, nil: 0} {
+		during := &findings.Report{Topics: []findings.Topic{{Group: "billing", Lag: lag}}}
+		withholdVerdicts(during, before, &Outage{Since: began})
+		if len(during.Findings) != want || (want == 1 && !during.Findings[0].Ongoing) {
+			t.Errorf("got %+v with the lag %v, want %d ongoing", during.Findings, lag, want)
+		}
+	}
+}
+
 func TestLagIsWithdrawnWhileItsQueryHangs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var lag Lag
