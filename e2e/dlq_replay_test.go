@@ -90,7 +90,7 @@ func replayAfterKill(f *dlqFixture) {
 }
 
 func replayLostSpool(f *dlqFixture) {
-	r := newLossRig(f, "{name: dlq, builtin: dlq}") // its topic does not exist
+	r := newLossRig(f, "{name: dlq, builtin: dlq, config: {create: false}}") // its topic does not exist
 	r.rejectHalf()
 	r.awaitReport("10 dead-lettered")
 

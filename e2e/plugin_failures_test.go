@@ -248,7 +248,7 @@ func (r *outageRig) behindHang() {
 }
 
 func (r *outageRig) deadLettersClose() {
-	r.start("{name: p, builtin: dlq, config: {on_failure: [close], budget: 1s}}")
+	r.start("{name: p, builtin: dlq, config: {on_failure: [close], budget: 1s, create: false}}")
 	m := r.member(client.Kgo, "g", 60)
 	r.awaitAck(m)
 	time.Sleep(outageLength)

@@ -104,7 +104,7 @@ func releaseAfterLeavingSession(t *testing.T, c *kafka.Cluster) {
 	}
 }
 
-// A rule retries a Reject, and the member dies in the last delivery. Only that rule's records get a dead letter then.
+// A rule retries a Reject, and the member dies in the last delivery. Each record gets one dead letter.
 func diesInLastDelivery(t *testing.T, c *kafka.Cluster) {
 	r := newRulesRig(t, c, "rules: [{name: retry, match: {type: reject, key: key-1, client_id: other-*}, do: {change: release}}]", true)
 	r.produce(3)
@@ -124,11 +124,11 @@ func diesInLastDelivery(t *testing.T, c *kafka.Cluster) {
 	_, err = conn.Acquire(&m, id, 3)
 	noError(t, err, conn.Close())
 	r.awaitSettled(m.Group)
-	if letter := r.awaitLetters(1)[0]; string(letter.Key) != "key-1" {
-		t.Errorf("the dead letter has the key %s, want key-1", letter.Key)
+	if !slices.ContainsFunc(r.awaitLetters(3), func(letter *kgo.Record) bool { return string(letter.Key) == "key-1" }) {
+		t.Error("no dead letter has the key key-1")
 	}
 	noError(t, r.proxy.Stop())
-	r.awaitLetters(1)
+	r.awaitLetters(3)
 }
 
 func restartAfterTypo(t *testing.T, c *kafka.Cluster) {

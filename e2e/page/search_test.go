@@ -91,7 +91,7 @@ func TestSearch(t *testing.T) {
 		awaitGroup(t, ctx, "backorders")
 		until[bool](t, ctx, `document.querySelector('#filter').value === 'backorders'`)
 
-		do(t, ctx, chromedp.Navigate(in.address()+"?record=orders-jobs/0/21"))
+		do(t, ctx, chromedp.Navigate(in.address()+"?record=orders-jobs/0/21."))
 		awaitRecord(t, ctx, "orders", "orders-jobs/0/21")
 	})
 	t.Run("text in the address stays text", func(t *testing.T) {

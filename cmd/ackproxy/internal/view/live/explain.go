@@ -73,8 +73,21 @@ func (l *Live) serveExplain(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
 		w.Header().Set("Cache-Control", "no-store")
 		latest := stories[len(stories)-1] // if several topics had this name, the latest counts
-		_ = json.NewEncoder(w).Encode(l.buildExplainResponse(latest, events == "all"))
+		response := l.buildExplainResponse(latest, events == "all")
+		response.Says += describeEarlierTopics(stories)
+		_ = json.NewEncoder(w).Encode(response)
 	}
+}
+
+// describeEarlierTopics keeps the record of a recreated topic from passing for the one that has failed in the old topic.
+func describeEarlierTopics(stories []*story.Story) (text string) {
+	latest := stories[len(stories)-1].Record
+	for _, s := range stories {
+		if s.Record.Group == latest.Group && s.Record.TopicID != latest.TopicID {
+			text += " (in an earlier topic of this name, another record had this offset: " + render.Headline(s) + ")"
+		}
+	}
+	return text
 }
 
 func (l *Live) findStories(ctx context.Context, record source.Record, group string) ([]*story.Story, error) {

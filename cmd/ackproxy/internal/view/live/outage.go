@@ -108,7 +108,11 @@ func findingsDuringOutage(r, before *findings.Report, o *Outage) []findings.Find
 
 		// An outage is noticed some seconds late, so the last report can already have its effects.
 		mayBeEffect := f.Kind == findings.Behind || f.Since.After(o.Since)
-		if isStated(&f) || mayBeEffect {
+		isRestated := func(now findings.Finding) bool {
+			return now.Kind == f.Kind && now.Group == f.Group && now.Topic == f.Topic
+		}
+		lackedMembers := f.Causes[findings.CauseNoMembers] > 0 && f.Since.Before(o.Since) && !slices.ContainsFunc(kept, isRestated)
+		if (isStated(&f) || mayBeEffect) && !lackedMembers {
 			continue
 		}
 		if f.Ongoing {

@@ -2,11 +2,14 @@ package live
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/findings"
+	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
+	"github.com/ackproxy/ackproxy/internal/inspect/story"
 	"github.com/ackproxy/ackproxy/internal/kafka/sharelag"
 )
 
@@ -62,6 +65,28 @@ func TestBacklogOutlastsAnOutageOfTheAuditTopicAlone(t *testing.T) {
 		if len(during.Findings) != want || (want == 1 && !during.Findings[0].Ongoing) {
 			t.Errorf("got %+v with the lag %v, want %d ongoing", during.Findings, lag, want)
 		}
+	}
+}
+
+func TestGroupWithoutMembersStaysDuringAnOutage(t *testing.T) {
+	began := time.Now()
+	finding := findings.Finding{Kind: findings.Behind, Group: "billing", Ongoing: true, Since: began.Add(-time.Hour)}
+	finding.Causes = map[ledger.Cause]int64{findings.CauseNoMembers: 1}
+	during := &findings.Report{}
+	withholdVerdicts(during, &findings.Report{Findings: []findings.Finding{finding}}, &Outage{Since: began})
+	if len(during.Findings) != 1 || !during.Findings[0].EndUnknown {
+		t.Errorf("got %+v, want the finding, with an unknown end", during.Findings)
+	}
+}
+
+func TestRecordOfARecreatedTopicNamesTheEarlierOne(t *testing.T) {
+	earlier := &story.Story{Record: story.Record{TopicID: "a"}, Result: story.Result{State: story.Rejected}}
+	latest := &story.Story{Record: story.Record{TopicID: "b"}, Result: story.Result{State: story.Accepted}}
+	if got := describeEarlierTopics([]*story.Story{earlier, latest}); !strings.Contains(got, "rejected") {
+		t.Errorf("got %q, want the state of the earlier record", got)
+	}
+	if got := describeEarlierTopics([]*story.Story{latest}); got != "" {
+		t.Errorf("got %q for one topic, want nothing", got)
 	}
 }
 

@@ -9,12 +9,12 @@
 const PLACE = /^([\w.-]{1,249})\/(\d{1,9})(?:\/(\d+))?$/;
 
 /**
- * Reads "orders/3", "orders/3/1048", or "orders-3@1048" as Kafka's clients log it.
+ * Reads "orders/3", "orders/3/1048", or "orders-3@1048" as Kafka's clients log it. A link from a sentence can end with its punctuation.
  * @param {string} text
  * @returns {Place | null}
  */
 export function parsePlace(text) {
-  const [, topic, partition, offset] = text.trim().replaceAll(',', '').replace(/[-/](\d+)@/, '/$1/').match(PLACE) ?? [];
+  const [, topic, partition, offset] = text.trim().replace(/[.;:!?)]+$/, '').replaceAll(',', '').replace(/[-/](\d+)@/, '/$1/').match(PLACE) ?? [];
   if (!topic || !Number.isSafeInteger(Number(offset ?? 0))) return null;
   return { topic, partition: Number(partition), offset: offset ? Number(offset) : null };
 }
