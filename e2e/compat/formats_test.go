@@ -72,7 +72,10 @@ func TestRollback(t *testing.T) {
 				t.Parallel()
 				older, rig := r.program(t), newRig(t)
 				if writer == "checkout" {
+					policies := rig.policies
+					rig.policies = strings.Replace(policies, "config: {", "config: {create: false, ", 1)
 					rig.spoolThree(current(t))
+					rig.policies = policies
 				} else {
 					rig.restoreState(writer)
 				}

@@ -130,7 +130,7 @@ func (t *trial) start(ctx context.Context, container *cgroup, program string) er
 	if *stock {
 		form = "plugin: {stock: dlq}"
 	}
-	if err := os.WriteFile(config, []byte(`policies: [{name: dlq, `+form+`, config: {topic: "dlq.{group}", `+t.config+`}}]`), 0o600); err != nil {
+	if err := os.WriteFile(config, []byte(`policies: [{name: dlq, `+form+`, config: {topic: "dlq.{group}", create: false, `+t.config+`}}]`), 0o600); err != nil {
 		return err
 	}
 	if err := t.cluster.ShareGroup(ctx, t.group, nil); err != nil {

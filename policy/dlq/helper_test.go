@@ -122,12 +122,13 @@ func (r *rig) start(further map[string]any) {
 		DeadLettered:   r.report,
 		probeTimeout:   r.probeTimeout,
 		maxRestoreTime: r.maxRestoreTime,
+
+		waitsLongForSettings: true,
 	})
 	if err != nil {
 		r.t.Fatal(err)
 	}
 
-	r.policy.groups.MaxWait = r.policy.config.Budget / 2 // maxDecisionWait is too short for a busy machine
 	r.t.Cleanup(func() { r.policy.Close() })
 }
 

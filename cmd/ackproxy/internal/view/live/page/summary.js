@@ -131,7 +131,7 @@ export function showSummary(summary, members) {
     open: openText(summary),
     open_remark: summary.open_dead_letters?.oldest_ms ? `the oldest for ${lasting(summary.open_dead_letters.oldest_ms)}` : '',
   });
-  $('open-dead-letters').hidden = !summary.open_dead_letters;
+  $('open-dead-letters')?.toggleAttribute('hidden', !summary.open_dead_letters);
   fields.name.title = summary.group;
   for (const question of QUESTIONS) {
     const [words, className] = resultOf(summary, question);
