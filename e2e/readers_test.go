@@ -197,7 +197,7 @@ func suggestedCommands(f *dlqFixture) {
 	reader := f.file("audit: {sinks: [{type: kafka, topic: audit." + f.topic + ", cluster: {bootstrap: [" + f.cluster.Bootstrap() + "]}}]}")
 	for _, log := range []string{from, from + " -c " + reader, from + " -c " + f.config, " --admin " + f.proxy.Admin, " " + f.proxy.Audit} {
 		out := f.eventually("ackproxy explain "+f.topic+"/0/0"+log, "dead-lettered")
-		f.eventually(suggestedLine.FindStringSubmatch(out)[1], f.dlq+"/0/0\t"+f.topic+"/0/0")
+		f.eventually(suggestedLine.FindStringSubmatch(out)[1], f.topic+"/0/0, dead letter at "+f.dlq+"/0/0")
 	}
 	out := f.eventually("ackproxy dlq inspect --topic "+f.dlq+" -c "+reader, letter.MessageRejected)
 	f.eventually(suggestedLine.FindStringSubmatch(out)[1], " 1 would be replayed")
