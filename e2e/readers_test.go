@@ -212,7 +212,8 @@ func lateReleaseIsNoLoss(f *dlqFixture) {
 	f.fetch(member, 1) // after the first lock
 	f.eventually("cat "+f.proxy.Audit, "share.presumed_archived")
 	f.acknowledge(member, 1, policy.Release)
-	f.read(f.dlq, 1)
+	// The expired lock and the late Release can each write one.
+	f.eventually("ackproxy dlq redrive --dry-run -c "+f.config+" --topic "+f.dlq, " 1 would be replayed")
 	if n := f.metric("lost_without_dlq_total"); n != 0 {
 		f.Errorf("%v records count as lost", n)
 	}
