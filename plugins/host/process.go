@@ -245,6 +245,12 @@ func (p *process) isRunning() bool {
 	}
 }
 
+func (p *process) owesHandshake() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.started && !p.hasHandshake
+}
+
 // failureCause returns what is wrong with the handshake, or else how the process ended, with its last line. It returns
 // nil while the process runs, and if we killed it.
 func (p *process) failureCause() error {

@@ -171,9 +171,10 @@ func TestStateCannotBeCreatedAgain(t *testing.T) {
 	testkit.Eventually(t, "the repair", func() bool {
 		return r.notices.has("takes dead letters again") && r.policy.outbox.IsUsable()
 	})
+	testkit.Eventually(t, "the dead letter in memory is spooled", func() bool { return r.onDisk() == 4 })
 	r.wantResults(reject(3, 3), "1 spooled")
-	if r.onDisk() != 4 {
-		t.Errorf("dead letters on disk: got %d, want 4", r.onDisk())
+	if r.onDisk() != 5 {
+		t.Errorf("dead letters on disk: got %d, want 5", r.onDisk())
 	}
 }
 
