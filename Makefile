@@ -7,7 +7,7 @@ FUZZTIME  ?= 30s
 # "make vet" has all checks of the vet in "go test".
 RUNTESTS   = go run ./internal/testkit/testenv/runtests $@ -vet=off
 # all packages; the slow ones start first, so that none runs alone at the end
-PACKAGES  := ./e2e ./proxy ./e2e/chaos ./e2e/compat ./plugins/host ./...
+PACKAGES  := ./e2e ./proxy ./e2e/chaos ./e2e/compat ./internal/plugin/host ./...
 UNITS      = $(shell go list ./... | grep -v '/e2e')
 # all fuzz targets, as dir/FuzzName
 FUZZ       = $(sort $(shell grep -roE '^func Fuzz[A-Za-z0-9_]+' --include='*_test.go' --exclude-dir=e2e . | sed -E 's|^./(.*)/[^/]*:func |\1/|'))

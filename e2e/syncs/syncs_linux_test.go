@@ -34,12 +34,12 @@ func TestFilesAreSynced(t *testing.T) {
 		dir, test    string
 		requirements []requirement
 	}{
-		{"policy/dlq/spool", "TestDisplacedFilesAreWrittenAgain", []requirement{
+		{"internal/spool", "TestDisplacedFilesAreWrittenAgain", []requirement{
 			renameOf(`\.spool\.new`), renameInDir(`\.spool\.new`),
 		}},
-		{"policy/dlq/spool", "TestRollback", []requirement{renameInDir(`\.spool`)}},
-		{"policy/dlq/spool", "TestTornTail", []requirement{{call: `ftruncate\(\d+<(.*\.spool)>`, after: "${1}"}}},
-		{"policy/dlq/spool", "TestEmptyDirectoriesAreRemoved", []requirement{
+		{"internal/spool", "TestRollback", []requirement{renameInDir(`\.spool`)}},
+		{"internal/spool", "TestTornTail", []requirement{{call: `ftruncate\(\d+<(.*\.spool)>`, after: "${1}"}}},
+		{"internal/spool", "TestEmptyDirectoriesAreRemoved", []requirement{
 			{call: `mkdirat\([^"]*"([^"]*)/q-[^"/]*"`, after: "${1}"},
 		}},
 		{"policy/dlq", "TestDamagedClustersFile", []requirement{renameOf(`clusters\.json\.new`)}},

@@ -12,7 +12,7 @@ import (
 	"github.com/ackproxy/ackproxy/policy/dlq/internal/groups"
 	"github.com/ackproxy/ackproxy/policy/dlq/internal/notices"
 	"github.com/ackproxy/ackproxy/policy/dlq/internal/outbox"
-	"github.com/ackproxy/ackproxy/policy/dlq/produce"
+	"github.com/ackproxy/ackproxy/policy/dlq/internal/produce"
 )
 
 // If neither its topic nor the spool takes a dead letter, the policy keeps trying to write it, and holds its group: the

@@ -7,7 +7,7 @@ import (
 	"github.com/ackproxy/ackproxy/policy"
 )
 
-// The parts for plugins and for cloneRequest are in plugins/internal/wire, which this package may not import.
+// The parts for plugins and for cloneRequest are in internal/plugin/wire, which this package may not import.
 func TestEveryField(t *testing.T) {
 	want := fieldtest.Outcome()
 	encoded := AppendResponse(AppendRequest(nil, want, &Lookup{Limits: &policy.DeliveryLimits{}}), want)

@@ -13,7 +13,7 @@ import (
 // behind. They stay zombies until ackproxy waits for them.
 //
 // The kernel gives orphans to the first thread of the process. That thread is reserved for main, which starts no
-// processes. Processes that other threads start (in plugins/host) are waited for there, and not here.
+// processes. Processes that other threads start (in internal/plugin/host) are waited for there, and not here.
 var isPID1 = os.Getpid() == 1
 
 func init() {
