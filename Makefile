@@ -125,7 +125,7 @@ test-cel: ## check that the injection chart and ackproxy inject agree, without a
 test-targets: ## check that the make targets in the docs exist and select their tests, and run the quick ones once
 	go test -vet=off -tags targets -count 1 -timeout 45m ./e2e/targets
 
-compat: ## check that nothing of a release has broken; QUICK=1 builds only the newest release
+compat: ## check that the last release's documented programs work, and that all stored data opens
 	@$(RUNTESTS) -timeout 75m ./e2e/compat $(TESTFLAGS)
 
 fuzz: $(FUZZ:%=fuzz/%) ## tool: run each fuzz target for FUZZTIME (30s); for a single one: make fuzz/codec/FuzzName

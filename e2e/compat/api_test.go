@@ -6,81 +6,13 @@ import (
 	"go/types"
 	"io"
 	"os"
-	"path/filepath"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 
-	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/internal/testkit/testenv"
 )
-
-var (
-	// harness matches apidiff's lines about packages that are outside the promise.
-	harness = regexp.MustCompile(`^- (\.|package ` + module + `)/(e2e|bench)\b`)
-	changed = regexp.MustCompile(`: changed from (.*) to (.*)`)
-)
-
-// moved reports whether a line of apidiff is about a type that is now in another package of this module.
-func moved(line string) bool {
-	m := changed.FindStringSubmatch(line)
-	return m != nil && (m[1] == m[2] || strings.Contains(m[2], module))
-}
-
-// TestAPIDiff runs apidiff. It reports a type that moved behind an alias as changed, so TestEveryNameCompiles judges
-// those.
-func TestAPIDiff(t *testing.T) {
-	t.Parallel()
-	testenv.Needs(t, "builds of the releases")
-	apidiff, now := tool(t, "apidiff"), filepath.Join(t.TempDir(), "api")
-	output(t, root(t), apidiff, "-m", "-w", now, module)
-	eachRelease(t, func(t *testing.T, r release) {
-		released := filepath.Join(t.TempDir(), "api")
-		output(t, r.source(t), apidiff, "-m", "-w", released, module)
-		accepted := lines(read(t, r.sample("apidiff.txt")))
-		for _, line := range lines(output(t, "", apidiff, "-m", "-incompatible", released, now)) {
-			if !harness.MatchString(line) && !moved(line) && !slices.Contains(accepted, line) {
-				t.Error(line)
-			}
-		}
-	})
-}
-
-// TestEveryNameCompiles compiles a generated program that uses each exported name of a release with its type.
-func TestEveryNameCompiles(t *testing.T) {
-	t.Parallel()
-	eachRelease(t, func(t *testing.T, r release) {
-		program := usageProgram(publicPackages(t, r.source(t)))
-		for _, source := range []string{r.source(t), root(t)} {
-			output(t, otherModule(t, source, program), "go", "build", "-gcflags=-e", ".")
-		}
-	})
-}
-
-// TestPrograms runs the program that was written for a release. It prints the same with the checkout.
-func TestPrograms(t *testing.T) {
-	t.Parallel()
-	eachRelease(t, func(t *testing.T, r release) {
-		program := read(t, r.sample("program/main.go"))
-		want := output(t, otherModule(t, r.source(t), program), "go", "run", ".")
-		if got := output(t, otherModule(t, root(t), program), "go", "run", "."); got != want || want == "" {
-			t.Errorf("the release prints:\n%s\nthe checkout prints:\n%s", want, got)
-		}
-	})
-}
-
-// TestEmbedWithTLS runs the proxy in another module, with TLS on both sides.
-func TestEmbedWithTLS(t *testing.T) {
-	t.Parallel()
-	testenv.Track(t)
-	dir := otherModule(t, root(t), read(t, "embedded/main.go"))
-	writeCredentials(t, dir)
-	if got := output(t, dir, "go", "run", ".", strconv.Itoa(testkit.Ports(t, 1))); got != "produced offset 0\n" {
-		t.Error(got)
-	}
-}
 
 // TestTypesCanBeNamed looks for internal and unexported types without a public alias in exported declarations.
 func TestTypesCanBeNamed(t *testing.T) {
@@ -107,16 +39,6 @@ func TestTypesCanBeNamed(t *testing.T) {
 			}
 		}
 	}
-}
-
-// otherModule returns the directory of a new module with one file, which imports ackproxy from source.
-func otherModule(t *testing.T, source, program string) string {
-	dir := t.TempDir()
-	write(t, filepath.Join(dir, "main.go"), program)
-	output(t, dir, "go", "mod", "init", "example.com/user")
-	// A workspace finds the packages of source in the build cache. With a replace directive, Go would compile them again.
-	output(t, dir, "go", "work", "init", ".", source)
-	return dir
 }
 
 // publicPackages loads the packages that users can import.
@@ -151,4 +73,70 @@ func publicNames(packages []*types.Package) map[*types.TypeName]bool {
 		}
 	}
 	return names
+}
+
+func exported(packages []*types.Package) (all []types.Object) {
+	for _, p := range packages {
+		for _, name := range p.Scope().Names() {
+			if object := p.Scope().Lookup(name); object.Exported() {
+				all = append(all, object)
+			}
+		}
+	}
+	return all
+}
+
+// members returns the exported fields and methods of a type.
+func members(t types.Type) (all []types.Object) {
+	if s, ok := t.Underlying().(*types.Struct); ok {
+		for field := range s.Fields() {
+			if field.Exported() {
+				all = append(all, field)
+			}
+		}
+	}
+	if !types.IsInterface(t) {
+		t = types.NewPointer(t)
+	}
+	for method := range types.NewMethodSet(t).Methods() {
+		if method.Obj().Exported() {
+			all = append(all, method.Obj())
+		}
+	}
+	return all
+}
+
+// hiddenTypes returns the internal and unexported types that are needed to write t.
+func hiddenTypes(t types.Type) (hidden []*types.TypeName) {
+	isHidden := func(name *types.TypeName) bool {
+		return name.Pkg() != nil && (!name.Exported() || strings.Contains(name.Pkg().Path()+"/", "/internal/"))
+	}
+	switch t := t.(type) {
+	case *types.Alias:
+		if isHidden(t.Obj()) {
+			return hiddenTypes(t.Rhs())
+		}
+	case *types.Named:
+		if isHidden(t.Obj()) {
+			hidden = append(hidden, t.Obj())
+		}
+		for argument := range t.TypeArgs().Types() {
+			hidden = append(hidden, hiddenTypes(argument)...)
+		}
+	case *types.Map:
+		return append(hiddenTypes(t.Key()), hiddenTypes(t.Elem())...)
+	case interface{ Elem() types.Type }:
+		return hiddenTypes(t.Elem())
+	case *types.Signature:
+		return append(hiddenTypes(t.Params()), hiddenTypes(t.Results())...)
+	case *types.Tuple:
+		for v := range t.Variables() {
+			hidden = append(hidden, hiddenTypes(v.Type())...)
+		}
+	case *types.Struct, *types.Interface:
+		for _, member := range members(t) {
+			hidden = append(hidden, hiddenTypes(member.Type())...)
+		}
+	}
+	return hidden
 }

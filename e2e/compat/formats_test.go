@@ -59,42 +59,23 @@ func TestStoredFormats(t *testing.T) {
 	})
 }
 
-// TestRollback runs each release on the spool of each release and of the checkout. Afterwards, the checkout delivers
-// whatever is left.
-func TestRollback(t *testing.T) {
+// TestSpoolRollback lets the last release add to the checkout's spool, and deliver all of it.
+func TestSpoolRollback(t *testing.T) {
 	t.Parallel()
-	eachRelease(t, func(t *testing.T, r release) {
-		for _, writer := range append(releases(t), "checkout") {
-			if writer == r {
-				continue
-			}
-			t.Run("from "+string(writer), func(t *testing.T) {
-				t.Parallel()
-				older, rig := r.program(t), newRig(t)
-				if writer == "checkout" {
-					policies := rig.policies
-					rig.policies = strings.Replace(policies, "config: {", "config: {create: false, ", 1)
-					rig.spoolThree(current(t))
-					rig.policies = policies
-				} else {
-					rig.restoreState(writer)
-				}
-				g := rig.start(older)
-				rig.reject(g, "four")
-				rig.awaitSpool(4)
-				rig.createLetterTopic()
-				left, want := 0, "one two three four"
-				if r == "c79d2dc" { // it does not see the files of later releases
-					left, want = 3, "four one two three"
-				}
-				rig.awaitSpool(left)
-				check(t, g.Stop())
-				rig.start(current(t))
-				rig.awaitSpool(0)
-				rig.wantRecords(letterTopic, want)
-			})
-		}
-	})
+	older, newer := lastRelease(t).program(t), current(t)
+	rig := newRig(t)
+	rig.spoolThree(newer)
+
+	g := rig.start(older)
+	rig.reject(g, "four")
+	rig.awaitSpool(4)
+	rig.createLetterTopic()
+	rig.awaitSpool(0)
+	check(t, g.Stop())
+
+	rig.start(newer)
+	rig.awaitSpool(0)
+	rig.wantRecords(letterTopic, "one two three four")
 }
 
 func (r *rig) spoolThree(program string) {

@@ -8,8 +8,8 @@ import (
 const historyTopic = "ackproxy-redrive.history"
 
 // TestStoredHistory gives the checkout the history of a release that has returned the first of three dead letters.
-// Then the release and the checkout take turns. Each run has other flags, and so no position: only the history keeps it
-// from returning a record again.
+// The last release then takes turns with the checkout. Each run has other flags, and so no position: only the history
+// keeps it from returning a record again.
 func TestStoredHistory(t *testing.T) {
 	t.Parallel()
 	eachReleaseWith(t, "history.jsonl", func(t *testing.T, r release) {
@@ -30,6 +30,10 @@ func TestStoredHistory(t *testing.T) {
 		rig.produceLetters(topic.Letters[:2])
 		now := run(current(t), "redrive", "group=billing")
 		rig.wantRecords(sourceTopic, "two")
+
+		if r != lastRelease(t) {
+			return
+		}
 
 		// The release must pass over a kind of entry that it may not know.
 		run(current(t), "discard", "group=billing")

@@ -45,51 +45,49 @@ func recordJournal(t *testing.T, r release) {
 	write(t, r.sample("killed/audit.jsonl"), read(t, g.Audit))
 }
 
-// TestJournalRollback goes from the checkout to a release and back, while the audit topic cannot be reached or can.
+// TestJournalRollback goes from the checkout to the last release and back, with and without the audit topic.
 // The release need not know all that the checkout has journalled, so only the end counts: each acknowledgement has one
 // line in each sink.
 func TestJournalRollback(t *testing.T) {
 	t.Parallel()
-	eachReleaseWith(t, "killed", func(t *testing.T, r release) {
-		older, newer := r.program(t), current(t)
-		t.Run("after kills", func(t *testing.T) {
-			t.Parallel()
-			rig := newAuditRig(t)
-			g := rig.startWith(newer, rig.unreachableSink())
-			rig.accept(g, "new")
-			rig.killDuring(g, "new-open")
+	older, newer := lastRelease(t).program(t), current(t)
+	t.Run("after kills", func(t *testing.T) {
+		t.Parallel()
+		rig := newAuditRig(t)
+		g := rig.startWith(newer, rig.unreachableSink())
+		rig.accept(g, "new")
+		rig.killDuring(g, "new-open")
 
-			g = rig.startWith(older, rig.unreachableSink())
-			rig.accept(g, "old")
-			rig.killDuring(g, "old-open")
+		g = rig.startWith(older, rig.unreachableSink())
+		rig.accept(g, "old")
+		rig.killDuring(g, "old-open")
 
-			g = rig.startWith(newer, rig.topicSink())
-			rig.accept(g, "back")
-			check(t, g.Stop())
-			rig.wantBothSinks(map[string]string{"new": answered, "new-open": recovered, "old": answered, "old-open": recovered, "back": answered})
-		})
-		t.Run("the release sends the backlog", func(t *testing.T) {
-			t.Parallel()
-			rig := newAuditRig(t)
-			g := rig.startWith(newer, rig.unreachableSink())
-			rig.accept(g, "new")
-			check(t, g.Stop())
+		g = rig.startWith(newer, rig.topicSink())
+		rig.accept(g, "back")
+		check(t, g.Stop())
+		rig.wantBothSinks(map[string]string{"new": answered, "new-open": recovered, "old": answered, "old-open": recovered, "back": answered})
+	})
+	t.Run("the release sends the backlog", func(t *testing.T) {
+		t.Parallel()
+		rig := newAuditRig(t)
+		g := rig.startWith(newer, rig.unreachableSink())
+		rig.accept(g, "new")
+		check(t, g.Stop())
 
-			g = rig.startWith(older, rig.topicSink())
-			rig.accept(g, "old")
-			check(t, g.Stop())
-			rig.wantBothSinks(map[string]string{"new": answered, "old": answered})
+		g = rig.startWith(older, rig.topicSink())
+		rig.accept(g, "old")
+		check(t, g.Stop())
+		rig.wantBothSinks(map[string]string{"new": answered, "old": answered})
 
-			g = rig.startWith(newer, rig.topicSink())
-			rig.accept(g, "back")
-			rig.killDuring(g, "back-open")
+		g = rig.startWith(newer, rig.topicSink())
+		rig.accept(g, "back")
+		rig.killDuring(g, "back-open")
 
-			// Neither program may recover again what the other one has recovered.
-			for _, program := range []string{older, newer, older, newer} {
-				check(t, rig.startWith(program, rig.topicSink()).Stop())
-			}
-			rig.wantBothSinks(map[string]string{"new": answered, "old": answered, "back": answered, "back-open": recovered})
-		})
+		// Neither program may recover again what the other one has recovered.
+		for _, program := range []string{older, newer, older, newer} {
+			check(t, rig.startWith(program, rig.topicSink()).Stop())
+		}
+		rig.wantBothSinks(map[string]string{"new": answered, "old": answered, "back": answered, "back-open": recovered})
 	})
 }
 

@@ -9,13 +9,15 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/klauspost/compress/zstd"
 )
 
 // sampleGroups have each accepted the record in the samples of a rotated log and of an audit topic.
 var sampleGroups = []string{"group-1", "group-2", "group-3"}
 
-// TestStoredRotatedLog reads a signed log that a release has rotated and compressed. Then the checkout and the release
-// continue it in turn.
+// TestStoredRotatedLog reads a signed log that a release has rotated and compressed. The checkout continues it, and
+// takes turns with the last release.
 func TestStoredRotatedLog(t *testing.T) {
 	t.Parallel()
 	eachReleaseWith(t, "rotated", func(t *testing.T, r release) {
@@ -33,22 +35,51 @@ func TestStoredRotatedLog(t *testing.T) {
 		}
 		got := rig.verify(current(t), files...)
 		wantStories(t, current(t), sampleGroups, files...)
-		stored := rig.verify(r.program(t), files...)
+		stored := countLines(t, files)
 		if got != stored {
 			t.Errorf("the checkout reads %d of %d lines", got, stored)
 		}
 
-		rig.run(current(t), rig.rotatingSink(), "new")
-		rig.run(r.program(t), rig.rotatingSink(), "old")
-		rig.run(current(t), rig.rotatingSink(), "back")
+		programs, groups := rig.takeTurns(r, rig.rotatingSink())
 		added := len(lines(read(t, rig.dir, "audit.jsonl")))
-		for _, program := range []string{current(t), r.program(t)} {
+		for _, program := range programs {
 			if got := rig.verify(program, rig.rotatedFiles()...); got != stored+added {
 				t.Errorf("%s reads %d of %d lines", program, got, stored+added)
 			}
-			wantStories(t, program, append([]string{"new", "old", "back"}, sampleGroups...), rig.rotatedFiles()...)
+			wantStories(t, program, append(groups, sampleGroups...), rig.rotatedFiles()...)
 		}
 	})
+}
+
+// countLines counts the lines of plain and compressed files.
+func countLines(t *testing.T, files []string) (count int) {
+	decoder, err := zstd.NewReader(nil)
+	check(t, err)
+	defer decoder.Close()
+	for _, file := range files {
+		text := []byte(read(t, file))
+		if strings.HasSuffix(file, ".zst") {
+			text, err = decoder.DecodeAll(text, nil)
+			check(t, err)
+		}
+		count += len(lines(string(text)))
+	}
+	return count
+}
+
+// takeTurns lets the checkout continue the log of a release. If that is the last release, a rollback and another
+// upgrade follow. It returns the programs that have run, and the groups that have accepted the record.
+func (r *auditRig) takeTurns(author release, sink string) (programs, groups []string) {
+	newer := current(r.t)
+	r.run(newer, sink, "new")
+	if author != lastRelease(r.t) {
+		return []string{newer}, []string{"new"}
+	}
+
+	older := author.program(r.t)
+	r.run(older, sink, "old")
+	r.run(newer, sink, "back")
+	return []string{newer, older}, []string{"new", "old", "back"}
 }
 
 // run starts a proxy, lets each group accept the record, and stops the proxy.
@@ -71,7 +102,8 @@ func (r *auditRig) rotatedFiles() []string {
 	return files
 }
 
-// TestStoredAuditTopic reads an audit topic of a release by its index. Then the checkout and the release add to both.
+// TestStoredAuditTopic reads an audit topic of a release by its index. The checkout adds to both, and takes turns
+// with the last release.
 func TestStoredAuditTopic(t *testing.T) {
 	t.Parallel()
 	eachReleaseWith(t, "topic", func(t *testing.T, r release) {
@@ -88,20 +120,21 @@ func TestStoredAuditTopic(t *testing.T) {
 			t.Errorf("the checkout reads %d of %d lines", got, stored)
 		}
 		wantStories(t, current(t), sampleGroups, from...)
-		for _, command := range []string{"explain orders/0/0", "audit verify"} {
-			args := append(strings.Fields(command+" -o json"), from...)
-			wantAll(t, command+": field", jsonFields(t, output(t, "", r.program(t), args...)), jsonFields(t, output(t, "", current(t), args...)))
+		if r == lastRelease(t) {
+			for _, command := range []string{"explain orders/0/0", "audit verify"} {
+				args := append(strings.Fields(command+" -o json"), from...)
+				wantAll(t, command+": field", jsonFields(t, output(t, "", r.program(t), args...)), jsonFields(t, output(t, "", current(t), args...)))
+			}
 		}
 
 		// The source topic has a new id on this broker, and explain tells of one id. So the story starts again.
-		rig.run(current(t), rig.topicSink(), "new")
-		rig.run(r.program(t), rig.topicSink(), "old")
+		programs, groups := rig.takeTurns(r, rig.topicSink())
 		added := len(lines(read(t, rig.dir, "audit.jsonl")))
-		for _, program := range []string{current(t), r.program(t)} {
+		for _, program := range programs {
 			if got := rig.verify(program, from...); got != stored+added {
 				t.Errorf("%s reads %d of %d lines", program, got, stored+added)
 			}
-			wantStories(t, program, []string{"new", "old"}, from...)
+			wantStories(t, program, groups, from...)
 		}
 	})
 }

@@ -19,10 +19,18 @@ import (
 	"github.com/ackproxy/ackproxy/internal/testkit/testenv"
 )
 
-// TestPluginsAcrossReleases runs the example plugins of the newest release under the checkout, and the reverse.
+// TestPluginProtocol runs buf breaking against the last release.
+func TestPluginProtocol(t *testing.T) {
+	t.Parallel()
+	const dir = "plugins/pluginpb"
+	released := filepath.Join(lastRelease(t).source(t), dir)
+	output(t, filepath.Join(root(t), dir), "npx", "--yes", "@bufbuild/buf@1.75.0", "breaking", "--against", released)
+}
+
+// TestPluginsAcrossReleases runs the example plugins of the last release under the checkout, and the reverse.
 func TestPluginsAcrossReleases(t *testing.T) {
 	testenv.Track(t)
-	released := newest(t)
+	released := lastRelease(t)
 	python := plugin.Python(t)
 	libraries := os.Getenv("PYTHONPATH")
 
@@ -61,10 +69,7 @@ func TestPluginsAcrossReleases(t *testing.T) {
 			wants := map[string]string{
 				"plugin-go": "reject 0-2 becomes release", "retry.py": "reject 0-2 becomes release",
 				"plugin-webhook": "took all 6", "webhook.py": "took all 6",
-			}
-			if pair.pluginSource == root(t) {
-				wants["plugin-lapses"] = "took all"
-				wants["lapses.py"] = "took all"
+				"plugin-lapses": "took all", "lapses.py": "took all",
 			}
 
 			for example, want := range wants {

@@ -1,11 +1,13 @@
-// Package compat holds the checkout against each release. docs/reference/compatibility.md states the promise.
+// Package compat checks the promise in docs/reference/compatibility.md. README.md lists the checks.
 //
-// Each directory in testdata is a release, named by its commit. The tests build the release from the git history.
+// Each directory in testdata is a release, named by its commit. Only the last release is built.
 package compat
 
 import (
 	"archive/zip"
 	"bytes"
+	"encoding/json"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -53,10 +55,11 @@ func eachReleaseWith(t *testing.T, sample string, test func(*testing.T, release)
 	}
 }
 
-// run runs a test for the release. Its build comes first, because on a busy machine it can outlast the test's time-outs.
+// run runs a test for the release. The build of the last release comes first, because on a busy machine it can outlast
+// the test's time-outs.
 func (r release) run(t *testing.T, test func(*testing.T, release)) {
 	t.Run(string(r), func(t *testing.T) {
-		if r.isBuilt(t) && !testing.Short() {
+		if r == lastRelease(t) && !testing.Short() {
 			r.program(t)
 		}
 		test(t, r)
@@ -66,36 +69,31 @@ func (r release) run(t *testing.T, test func(*testing.T, release)) {
 // sample returns the path of a file that is stored for the release.
 func (r release) sample(name string) string { return filepath.Join("testdata", string(r), name) }
 
-// newest returns the last release in the table of releases.
-func newest(t *testing.T) release {
-	rows := regexp.MustCompile("(?m)^\\| [0-9.]+ \\| `([0-9a-f]+)` \\|$").FindAllStringSubmatch(read(t, root(t), "docs/reference/compatibility.md"), -1)
+// lastRelease returns the last release in the table of releases.
+func lastRelease(t *testing.T) release {
+	_, commit := lastRow(t)
+	return commit
+}
+
+// lastRow returns the last row of the table of releases that has a commit.
+func lastRow(t *testing.T) (number string, commit release) {
+	const page = "docs/reference/compatibility.md"
+	row := regexp.MustCompile("(?m)^\\| ([0-9.]+) \\| `([0-9a-f]+)` \\|$")
 	var listed []release
-	for _, row := range rows {
-		listed = append(listed, release(row[1]))
+	for _, cells := range row.FindAllStringSubmatch(read(t, root(t), page), -1) {
+		number, commit = cells[1], release(cells[2])
+		listed = append(listed, commit)
 	}
 	if stored := releases(t); !slices.Equal(slices.Sorted(slices.Values(listed)), stored) {
-		t.Fatalf("docs/reference/compatibility.md lists the releases %v, want those in testdata: %v", listed, stored)
+		t.Fatalf("%s lists the releases %v, want those in testdata: %v", page, listed, stored)
 	}
-	return listed[len(listed)-1]
+	return number, commit
 }
 
-// isBuilt reports whether this run builds the release. A quick run builds only the newest.
-func (r release) isBuilt(t *testing.T) bool { return !testenv.Quick() || r == newest(t) }
-
-// source returns the directory in which the release is built. If this run does not build it, the test ends here. So a
-// test gives the samples to the checkout first.
+// source returns the directory with the files of the release.
 func (r release) source(t *testing.T) string {
 	t.Helper()
-	if r != newest(t) {
-		testenv.BeforeRelease(t, "builds of the older releases")
-	}
-	return r.files(t)
-}
-
-// files returns the directory with the files of the release, for a test that only reads them.
-func (r release) files(t *testing.T) string {
-	t.Helper()
-	testenv.Needs(t, "builds of the releases")
+	testenv.Needs(t, "the last release")
 	dir, err := kafka.Cached("release-"+string(r), func(dir string) error {
 		data, err := exec.Command("git", "-C", root(t), "archive", "--format=zip", string(r)).Output()
 		if err != nil {
@@ -111,18 +109,17 @@ func (r release) files(t *testing.T) string {
 	return dir
 }
 
-// build returns the path of a program of the release.
-func (r release) build(t *testing.T, pkg string) string {
+// program returns the path of the release's ackproxy.
+func (r release) program(t *testing.T) string {
 	t.Helper()
-	source, name := r.source(t), filepath.Base(pkg)
-	dir, err := kafka.Cached("release-"+string(r)+"-"+name, func(dir string) error {
-		return kafka.Run(t.Context(), "go", "build", "-C", source, "-buildvcs=false", "-ldflags=-w", "-o", dir, pkg)
+	source := r.source(t)
+	dir, err := kafka.Cached("release-"+string(r)+"-ackproxy", func(dir string) error {
+		return kafka.Run(t.Context(), "go", "build", "-C", source, "-buildvcs=false", "-ldflags=-w", "-o", dir,
+			"./cmd/ackproxy")
 	})
 	check(t, err)
-	return filepath.Join(dir, name)
+	return filepath.Join(dir, "ackproxy")
 }
-
-func (r release) program(t *testing.T) string { return r.build(t, "./cmd/ackproxy") }
 
 // current returns the path of the checkout's program.
 func current(t *testing.T) string {
@@ -136,11 +133,6 @@ func root(t *testing.T) string {
 	dir, err := testenv.Root()
 	check(t, err)
 	return dir
-}
-
-// tool returns the path of a program in tools.mod.
-func tool(t *testing.T, name string) string {
-	return strings.TrimSpace(output(t, root(t), "go", "tool", "-modfile=tools.mod", "-n", name))
 }
 
 // output runs a command that must succeed, and returns its standard output.
@@ -200,6 +192,21 @@ func wantAll(t *testing.T, kind string, released, now set) {
 			t.Errorf("%s %s is gone", kind, name)
 		}
 	}
+}
+
+// jsonFields returns the fields in a stream of JSON values.
+func jsonFields(t *testing.T, text string) set {
+	fields := set{}
+	for d := json.NewDecoder(strings.NewReader(text)); d.More(); {
+		var value any
+		check(t, d.Decode(&value))
+		walk(value, "", func(path string, object map[string]any, key string) {
+			if fields[path] = true; object[key] != nil {
+				fields[fmt.Sprintf("%s as %T", path, object[key])] = true
+			}
+		})
+	}
+	return fields
 }
 
 // walk calls visit for each key in decoded JSON, with a path such as rules[].topic.

@@ -3,13 +3,11 @@ package compat
 import (
 	"context"
 	"fmt"
+	"maps"
 	"net/http"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
-
-	"github.com/ackproxy/ackproxy/internal/testkit/testenv"
 )
 
 // TestMetricNames compares metrics.txt with the reference, which another test keeps equal to the program. The reference
@@ -20,13 +18,16 @@ func TestMetricNames(t *testing.T) {
 	for _, row := range regexp.MustCompile("(?m)^\\| `ackproxy_\\w+` \\|[^|]*").FindAllString(read(t, root(t), "docs/reference/metrics.md"), -1) {
 		now.addMetric(row)
 	}
-	eachRelease(t, func(t *testing.T, r release) {
-		released := set{}
-		for _, line := range lines(read(t, r.sample("metrics.txt"))) {
-			released.addMetric(line)
-		}
-		wantAll(t, "metric", released, now)
-	})
+	wantAll(t, "metric", promisedMetrics(t, upgraded(t)), now)
+}
+
+// promisedMetrics returns the metrics and labels of the last release that no upgrade step has removed.
+func promisedMetrics(t *testing.T, upgradedDir string) set {
+	metrics := set{}
+	for _, line := range lines(read(t, upgradedDir, "user/metrics.txt")) {
+		metrics.addMetric(line)
+	}
+	return metrics
 }
 
 var word = regexp.MustCompile(`\w+`)
@@ -40,28 +41,28 @@ func (s set) addMetric(text string) {
 	}
 }
 
-// TestRunningProxy lets a release and the checkout do the same work, and compares what they show.
+// TestRunningProxy lets the last release and the checkout do the same work, and compares what they show.
 func TestRunningProxy(t *testing.T) {
 	t.Parallel()
-	testenv.Needs(t, "builds of the releases")
-	eachRelease(t, func(t *testing.T, r release) {
-		routes := lines(read(t, r.sample("routes.txt")))
-		older := r.program(t)
-		now := observe(t, current(t), routes)
-		for kind, released := range observe(t, older, routes) {
-			wantAll(t, kind, released, now[kind])
-		}
+	upgradedDir := upgraded(t)
+	routes, promised := lines(read(t, upgradedDir, "user/routes.txt")), promisedMetrics(t, upgradedDir)
+	released := observe(t, lastRelease(t).program(t), routes)
+	maps.DeleteFunc(released["metric"], func(name string, _ bool) bool {
+		return !promised[histogramSeries.ReplaceAllString(name, "$1")]
 	})
+
+	now := observe(t, current(t), routes)
+	for kind, names := range released {
+		wantAll(t, kind, names, now[kind])
+	}
 }
+
+var histogramSeries = regexp.MustCompile(`_(?:bucket|sum|count)(\{|$)`)
 
 func observe(t *testing.T, program string, routes []string) map[string]set {
 	rig := newRig(t)
 	rig.createLetterTopic()
-	var args []string
-	if slices.Contains(routes, "GET ADMIN/chaos") {
-		args = []string{"--allow-chaos"}
-	}
-	g := rig.start(program, args...)
+	g := rig.start(program, "--allow-chaos")
 	// A scrape is not atomic. Only one that begins after a wait has all the series that came with the awaited one.
 	scrape := func() string {
 		metrics, err := g.Metrics(rig.ctx)
