@@ -109,10 +109,10 @@ func otherPositions(f *dlqFixture) {
 		return err == nil
 	})
 	f.redrive("", 0, "3 records read, 0 replayed")
-	f.redrive("--group "+f.topic+"-g", 1, "group of an application")
-	f.redrive("--group "+f.join("idle").Group, 1, "group of an application")
-	f.redrive("--ignore-groups --group afresh", 0, " 3 replayed")
-	f.redrive("--afresh afresh", 0, " 0 replayed")
+	f.redrive("--afresh "+f.topic+"-g", 1, "group of an application")
+	f.redrive("--afresh "+f.join("idle").Group, 1, "group of an application")
+	f.redrive("--ignore-groups --afresh afresh", 0, " 3 replayed")
+	f.redrive("--max-hops 5 --afresh afresh", 0, " 0 replayed")
 	f.read(f.topic, 9)
 }
 

@@ -131,6 +131,9 @@ func flagHint(cmd *cobra.Command, name string) string {
 	switch {
 	case name == "group" && strings.HasSuffix(cmd.Use, " GROUP"):
 		return fmt.Sprintf("write %s GROUP", cmd.CommandPath())
+	case name == "group" && has("afresh"):
+		return "to continue runs that had --group NAME, write --afresh with the same NAME; " +
+			"to choose a share group, write --filter group=NAME"
 	case name == "group" && has("filter"):
 		return "write --filter group=NAME"
 	case (name == "c" || name == "config") && has("admin"):

@@ -30,6 +30,7 @@ func TestExitStatuses(t *testing.T) {
 		{"version -o yaml", 2, "", `write text or json`},
 		{"version extra", 2, "", `see ackproxy version -h`},
 		{"nosuch", 2, "", `unknown command "nosuch"`},
+		{"dlq redrive --topic dlq.a --group again", 2, "", "write --afresh with the same NAME"},
 		{"decode --nosuch", 2, "", "unknown flag: --nosuch"},
 		{"decode a b", 2, "", "at most 1 arg"},
 		{"decode --hex xyz", 2, "", "--hex"},

@@ -36,7 +36,7 @@ The text output names the first ten source records, as TOPIC/PARTITION/OFFSET.
 A discard applies to a source record in one group. So it also covers duplicates of the dead letter,
 and "dlq redrive" with --reread or --records. Another group's dead letter of the record is still
 replayed. To replay discarded dead letters after all, add --include discarded to "dlq redrive".
-A redrive that is already running, and ackproxy 0.10.0 or older, ignore the discard.
+A redrive that is already running ignores the discard.
 The history also records your user name and --note, which "dlq show" and "explain" print.
 
 Exit codes:

@@ -327,8 +327,6 @@ var remedies = []struct {
 		"allow READ on the dead-letter topics, and WRITE on the topics that the dead letters are replayed to"},
 	{kerr.CoordinatorNotAvailable,
 		"on a cluster with fewer than three brokers, lower offsets.topic.replication.factor, transaction.state.log.replication.factor and transaction.state.log.min.isr"},
-	{kerr.InconsistentGroupProtocol,
-		"--group must name a new group, so prefer --afresh; --filter group=NAME chooses the dead letters of a share group"},
 	{kerr.UnknownTopicID, "a topic was deleted, or a broker has just failed: run the command again"},
 	{kerr.CoordinatorLoadInProgress, "a broker has just failed or started: run the command again"},
 	{kerr.InvalidTimestamp,

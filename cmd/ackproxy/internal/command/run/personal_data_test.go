@@ -50,7 +50,6 @@ func TestReadersWithoutPersonalData(t *testing.T) {
 			{"dlq inspect --filter payload=omitted --bootstrap " + broker, "client_reject omitted 1"},
 			{"dlq inspect --bootstrap " + broker, "--reread orders --dry-run"},
 			{redrive, "1 skipped: without payload (a redrive needs"},
-			{redrive + " --group billing", "--filter group=billing"},
 			{redrive + " --afresh billing", "--filter group=billing"},
 		} {
 			out, err := clitest.Command(t, strings.Fields(c.command)...).CombinedOutput()
