@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/goccy/go-yaml"
+	"sigs.k8s.io/yaml"
 
 	"github.com/ackproxy/ackproxy/e2e/gateway"
 	"github.com/ackproxy/ackproxy/internal/kafka/kafkaclient"
@@ -162,13 +162,16 @@ func preflight(t *testing.T, values string) (args, env []string) {
 // TestPreflightScope: the Job asks nothing of a namespace that the values do not show it to have.
 func TestPreflightScope(t *testing.T) {
 	const page, letters = "live: {enabled: true, cluster: {bootstrap: [a.b:1]}}\n", "deadLetters: {enabled: true}\n"
+	digest := "image: {digest: 'sha256:" + strings.Repeat("0", 64) + "'}"
 	audit := func(address string) string { return "audit: {topic: a, cluster: {bootstrap: [" + address + "]}}\n" }
 	for values, want := range map[string]string{
 		audit("a.b:2"): "",
 		letters + "imagePullSecrets: [{name: r}]":             "",
 		audit("a.b:2") + page + "preflight: {enabled: false}": "",
 		audit("a.b:2") + letters:                              "validate",
-		audit("a.b:2") + page + "image: {tag: 0.4.0}":         "validate",
+		audit("a.b:2") + page + "image: {tag: 0.1.0}":         "validate --dial a.b:1 --dial a.b:2",
+		audit("a.b:2") + page + "image: {tag: own}":           "validate --dial a.b:1 --dial a.b:2",
+		audit("a.b:2") + page + digest:                        "validate --dial a.b:1 --dial a.b:2",
 		audit("a.b:2") + "live: {enabled: true}":              "validate --dial a.b:2",
 		audit("SSL://a.b:2") + page:                           "validate --dial a.b:1 --dial SSL://a.b:2",
 		audit("c.d:2") + page:                                 "validate --dial a.b:1",

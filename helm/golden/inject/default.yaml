@@ -247,13 +247,11 @@ spec:
           has(f.configMapRef) ? 'configMapKeyRef' : 'secretKeyRef', string(has(f.configMapRef) ? f.configMapRef.name : f.secretRef.name),
           variables.variable.substring(size(f.?prefix.orValue('')))]).reverse().distinct().reverse()
     # Several sources get numbered variables, of which ackproxy takes the last that is set. If none is, the entry without a number remains: its value is the
-    # name of the application's variable, which ackproxy refuses with an error that names it. Images before 0.6.0 know no numbers
-    - name: numbered
-      expression: "size(variables.sources) > 1 && !variables.image.matches(r':v?0[.][1-5][.][0-9]+(@.*)?$')"
+    # name of the application's variable, which ackproxy refuses with an error that names it.
     - name: env
       expression: >-
         (size(variables.sources) > 1 ? [{'name': dyn('ACKPROXY_UPSTREAM_BOOTSTRAP'), 'value': dyn(variables.variable)}] : [])
-        + variables.sources.transformList(i, s, {'name': dyn('ACKPROXY_UPSTREAM_BOOTSTRAP' + (variables.numbered ? '_' + string(i + 1) : '')),
+        + variables.sources.transformList(i, s, {'name': dyn('ACKPROXY_UPSTREAM_BOOTSTRAP' + (size(variables.sources) > 1 ? '_' + string(i + 1) : '')),
           'valueFrom': dyn({s[0]: {'name': dyn(s[1]), 'key': dyn(s[2]), 'optional': dyn(size(variables.sources) > 1)}})})
         + variables.names.distinct().map(n, {'name': dyn('ACKPROXY_' + n), 'value': dyn(variables.setting[n])})
     - name: address
