@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/goccy/go-yaml"
+	"sigs.k8s.io/yaml"
 
 	"github.com/ackproxy/ackproxy/internal/testkit/testenv"
 )
@@ -52,9 +52,9 @@ func TestAlerts(t *testing.T) {
 	var tests struct {
 		Tests []struct {
 			Alerts []struct {
-				Name string `yaml:"alertname"`
-				Want []any  `yaml:"exp_alerts"`
-			} `yaml:"alert_rule_test"`
+				Name string `json:"alertname"`
+				Want []any  `json:"exp_alerts"`
+			} `json:"alert_rule_test"`
 		}
 	}
 	read(t, "prometheus/rules.yaml", &rules)
@@ -100,7 +100,7 @@ func TestDashboards(t *testing.T) {
 				Title   string
 				Targets []struct {
 					Expr   string
-					Legend string `yaml:"legendFormat"`
+					Legend string `json:"legendFormat"`
 				}
 			}
 		}

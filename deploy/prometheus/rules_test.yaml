@@ -56,7 +56,7 @@ tests:
   - name: AckproxyCannotReachBrokers fires
     interval: 1m
     input_series:
-      - {series: 'ackproxy_connections_total{instance="i",side="broker",result="dial_error"}', values: '0+3x20'}
+      - {series: 'ackproxy_upstream_unreachable{instance="i"}', values: '0 1x20'}
     alert_rule_test:
       - alertname: AckproxyCannotReachBrokers
         eval_time: 12m
@@ -69,7 +69,7 @@ tests:
   - name: AckproxyCannotReachBrokers is quiet while brokers restart one after the other
     interval: 1m
     input_series:
-      - {series: 'ackproxy_connections_total{instance="i",side="broker",result="dial_error"}', values: '0 5 5 5 10 10 10 15 15 15 20x20'}
+      - {series: 'ackproxy_upstream_unreachable{instance="i"}', values: '0 1 1 0 1 1 0 1 1 0x20'}
     alert_rule_test:
       - alertname: AckproxyCannotReachBrokers
         eval_time: 10m

@@ -10,14 +10,11 @@ groups:
     rules:
       # A symptom becomes a fault once it has lasted for three minutes in the same pod.
       - record: ackproxy:symptom
-        # A startup probe restarts a proxy that reaches no broker, so its last answer counts. The last term is for releases
-        # before 0.6.0.
+        # A startup probe restarts a proxy that reaches no broker, so its last answer counts.
         expr: |
           max by (job, instance, namespace, pod, upstream) (
             ackproxy_upstream_unreachable == 1
             or last_over_time(ackproxy_upstream_unreachable[10m]) == 1 and on (job, instance) up == 0
-            or increase(ackproxy_connections_total{side="broker", result="dial_error"}[2m]) > 0
-              unless on (job, instance) ackproxy_upstream_unreachable
           )
         labels: {alert: AckproxyCannotReachBrokers}
       - record: ackproxy:symptom
