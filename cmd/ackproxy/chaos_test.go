@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/goccy/go-yaml"
+	"sigs.k8s.io/yaml"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/clitest"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/chaos/consumertest"

@@ -28,14 +28,9 @@ type ArmRequest struct {
 	Groups   []string `json:"groups"`
 	Topics   []string `json:"topics"`
 	Seconds  float64  `json:"seconds"`
-	Ratio    float64  `json:"ratio"`
-	Times    int      `json:"times"`
+	Ratio    float64  `json:"ratio,omitempty"` // if it is omitted, the proxy's default applies
+	Times    int      `json:"times,omitempty"` // if it is omitted, the proxy's default applies
 	DryRun   bool     `json:"dry_run"`
-
-	// These ask for the proxy's defaults. The command cannot leave out Ratio and Times, because older proxies need
-	// them.
-	RatioUnset bool `json:"ratio_unset,omitempty"`
-	TimesUnset bool `json:"times_unset,omitempty"`
 
 	allowsNoTarget bool // rules need no target
 }

@@ -79,12 +79,6 @@ func (a *App) readArmRequest(body io.Reader) (in ArmRequest, warnings []string, 
 		return in, nil,
 			fmt.Errorf(`%w (write JSON such as {"error": "INVALID_RECORD_STATE", "groups": ["orders"], "times": 1, "seconds": 60}; other faults go into "scenario")`, err)
 	}
-	if in.RatioUnset {
-		in.Ratio = defaults.Ratio
-	}
-	if in.TimesUnset {
-		in.Times = defaults.Times
-	}
 
 	if text, ok := chaos.Preset(in.Scenario); ok {
 		in.Name = cmp.Or(in.Name, in.Scenario)

@@ -79,7 +79,7 @@ func checkFlagAgainstRuleTargets(
 	return nil
 }
 
-// convertErrorFlagToScenario turns --error into a scenario, which older proxies understand too.
+// convertErrorFlagToScenario turns --error into a scenario, and prints its warnings.
 func convertErrorFlagToScenario(cmd *cobra.Command, in *app.ArmRequest) error {
 	warnings, err := in.UseError()
 	if err != nil {

@@ -86,8 +86,6 @@ Exit codes:
 			return cli.UsageErrorf("%w", in.Check())
 		}
 
-		in.RatioUnset = !cmd.Flags().Changed("ratio")
-		in.TimesUnset = !cmd.Flags().Changed("times")
 		if in.Error != "" {
 			err = convertErrorFlagToScenario(cmd, &in)
 		} else {
@@ -97,6 +95,13 @@ Exit codes:
 			return err
 		}
 
+		// A proxy for tests has other defaults.
+		if !cmd.Flags().Changed("ratio") {
+			in.Ratio = 0
+		}
+		if !cmd.Flags().Changed("times") {
+			in.Times = 0
+		}
 		return callAdminAndPrintStatus(cmd, admin, "POST /chaos", &in, format)
 	}
 	return cmd
@@ -217,9 +222,7 @@ func printChaosStatus(w io.Writer, s *chaos.Status, justArmed bool) {
 			fmt.Fprintf(w, "  Rule %q: faults injected: %d, matches: %d, faults prevented by a limit: %d\n",
 				r.Rule, r.Struck, r.Matched, r.Spared)
 		}
-		if r.Hits != "" { // earlier releases do not say
-			fmt.Fprintf(w, "    %s\n", term.Visible(r.Hits))
-		}
+		fmt.Fprintf(w, "    %s\n", term.Visible(r.Hits))
 		if r.WhyNone != "" && !justArmed {
 			fmt.Fprintf(w, "    no fault injected: %s\n", term.Visible(r.WhyNone))
 		}
