@@ -8,8 +8,6 @@ import (
 	"os"
 	"path/filepath"
 	"time"
-
-	"github.com/ackproxy/ackproxy/internal/util/files"
 )
 
 // openQueue opens the directory of a queue, and creates it if necessary. It cuts off an incomplete entry that a crash
@@ -178,6 +176,7 @@ func (s *Store) Damaged() []Damage {
 // Read calls each for the undelivered entries of a spool: queue by queue, oldest first. It works while another process
 // has the spool open, and changes nothing. It is meant for people: entries that are written or delivered in the
 // meantime may be missing or still present. If the directory is not a spool, the error wraps fs.ErrNotExist.
+// each may return fs.SkipDir to skip the rest of a queue.
 func Read(dir string, each func(queue string, e Entry) error) error {
 	names, err := listQueueNames(dir)
 	if err == nil && len(names) == 0 { // a spool with queues needs no other sign: its lock may have been removed
@@ -192,7 +191,7 @@ func Read(dir string, each func(queue string, e Entry) error) error {
 
 	for _, name := range names {
 		err := forEachUndeliveredInDir(queueDir(dir, name), func(e Entry) error { return each(name, e) })
-		if err != nil && !errors.Is(err, files.ErrSkipDir) {
+		if err != nil && !errors.Is(err, fs.SkipDir) {
 			return err
 		}
 	}

@@ -14,9 +14,6 @@ import (
 // MaxSize limits Read and ReadAll, in bytes.
 const MaxSize = 16 << 20
 
-// ErrSkipDir is like fs.SkipDir, for released functions that must still return that error to their callers.
-var ErrSkipDir = errors.New("skip this directory")
-
 // Open opens a regular file. It refuses everything else without blocking.
 func Open(path string) (*os.File, fs.FileInfo, error) {
 	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0)
