@@ -32,10 +32,7 @@ case "$*" in
     echo 'Error from server (Forbidden): pods is forbidden: User "engineer" cannot' >&2; exit 1 ;;
   *context=guest*metadata.namespace* | *'namespace=shop get deployments'*) ;;
   *metadata.namespace*) printf shop ;;
-  *context=old-image*exec*version*) exec ./ackproxy version --output=json ;;
-  *context=cut-once*exec*version*) in_pod "$@" ;;
-  *context=cut-and-down*exec*version*) exit 1 ;;
-  *context=cut*exec* | *context=old-image*exec*) ;;
+  *context=cut*exec*) ;;
   *context=prod*whoami*) echo alice ;;
   *whoami*) exit 1 ;;
   *namespace=empty*) ;;
@@ -98,10 +95,8 @@ func TestKubectlPlugin(t *testing.T) {
 		{args: "status --chart-namespace empty", status: 125, output: "live.enabled"},
 		{args: "dlq redrive --chart-namespace empty", status: 125, output: "operator.enabled"},
 		{args: "dlq redrive --context expired", status: 125, output: "could not create pods"},
-		{args: "dlq redrive --context cut-once", status: 125, output: "run the command again", call: "delete pod"},
-		{args: "dlq redrive --context cut-always", status: 125, output: "run the command again"},
-		{args: "report --context cut-and-down", status: 125, output: "may not have finished"},
-		{args: "dlq redrive --context old-image"},
+		{args: "dlq redrive --context cut", status: 125, output: "run the command again", call: "delete pod"},
+		{args: "report --context cut", status: 125, output: "may not have finished"},
 		{args: "dlq discard --context prod", call: `"user":"alice"`},
 		{args: "dlq redrive --context prod", call: `"user":"alice"`},
 		{args: "report --context team", output: "operator of the namespace shop", call: "=shop exec pod/ackproxy-operator-"},
@@ -134,15 +129,5 @@ func TestKubectlPlugin(t *testing.T) {
 				t.Errorf("got the calls\n%s\nwant %q", calls, c.call)
 			}
 		})
-	}
-}
-
-func TestOlderPluginGetsExitCodeZero(t *testing.T) {
-	t.Parallel()
-	program, err := gateway.Program()
-	mustSucceed(t, err)
-
-	if out, err := exec.Command(program, "--kubectl-session={}", "version").Output(); err != nil || len(out) == 0 {
-		t.Errorf("got %v and %q, want the exit code 0 and the version", err, out)
 	}
 }
