@@ -38,27 +38,10 @@ func collectYAMLKeys(section reflect.Type, prefix string) []Key {
 	return append(keys, nested...)
 }
 
-// Requirement is a key or a value for which an earlier release refuses the whole rules file.
-type Requirement struct {
-	Text  string
-	Since release.Release
-}
-
-// Requirements returns what a rule requires of a release, the newest first. written reports whether the rule has a key.
-func (r *Rule) Requirements(written func(path string) bool) (all []Requirement) {
-	if written("do.ease") && !r.Do.Pause {
-		all = append(all, Requirement{Text: "ease without pause", Since: release.SlowStart})
-	}
-	if r.LimitsFetches() {
-		all = append(all, Requirement{Text: "type: fetch", Since: release.FetchRules})
-	}
-
-	for _, key := range Keys() {
-		if written(key.Path) && key.Since != release.Rules {
-			all = append(all, Requirement{Text: key.Name, Since: key.Since})
-		}
-	}
-
-	slices.SortStableFunc(all, func(a, b Requirement) int { return b.Since.Compare(a.Since) })
-	return all
+// KeysAfter returns the keys of a rule that came after a release, the newest first. A proxy that lacks one of them
+// refuses the whole rules file. written reports whether the rule has a key.
+func KeysAfter(known release.Release, written func(path string) bool) []Key {
+	keys := slices.DeleteFunc(Keys(), func(key Key) bool { return known.Has(key.Since) || !written(key.Path) })
+	slices.SortStableFunc(keys, func(a, b Key) int { return b.Since.Compare(a.Since) })
+	return keys
 }

@@ -17,16 +17,16 @@ func TestEachKeyStatesItsFirstRelease(t *testing.T) {
 	}
 }
 
-func TestRequirements(t *testing.T) {
-	for rule, want := range map[string]string{
-		"match: {type: reject}, do: {change: release}":                      "[]",
-		"match: {type: reject, proxy: a}, do: {change: release}, note: n":   "[{note 0.9.0} {proxy 0.8.0}]",
-		"match: {group: g, type: fetch}, do: {max_records: 5, ease: false}": "[{ease without pause 0.10.0} {ease 0.9.0} {type: fetch 0.8.0} {max_records 0.8.0}]",
+func TestKeysAfter(t *testing.T) {
+	_, found := Parse([]byte("rules: [{name: x, match: {type: reject, proxy: a}, do: {change: release}, note: n}]"))
+	for version, want := range map[string]string{
+		"0.7.0":                   "[{note note 0.9.0} {proxy match.proxy 0.8.0}]",
+		"0.8.0":                   "[{note note 0.9.0}]",
+		release.Baseline.String(): "[]",
 	} {
-		parsed, mistakes := Parse([]byte("rules: [{name: x, " + rule + "}]"))
-		got := parsed[0].Requirements(func(path string) bool { return mistakes.Written("rules[0]." + path) })
+		got := KeysAfter(release.Parse(version), func(path string) bool { return found.Written("rules[0]." + path) })
 		if fmt.Sprint(got) != want {
-			t.Errorf("%s requires %v, want %s", rule, got, want)
+			t.Errorf("the keys after %s: got %v, want %s", version, got, want)
 		}
 	}
 }

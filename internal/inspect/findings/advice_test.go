@@ -36,7 +36,7 @@ func TestBatchesThatOutlastTheLockGetNoPause(t *testing.T) {
 	}{
 		"before any is finished": {"0.9.0", serial, 2, 100, 150, "fit_lock: true"},
 		"afterwards":             {"0.9.0", serial, 2, 100, 400, "fit_lock: true"},
-		"an older proxy":         {"0.8.0", serial, 2, 100, 400, "max_records: "},
+		"a build named dev":      {"dev", serial, 2, 100, 400, "fit_lock: true"},
 		"work in bulk":           {"0.9.0", inBulk, 20, 100, 400, "max_records: "},
 	} {
 		l, w := &Log{Version: c.version}, newTraffic(1)

@@ -75,24 +75,20 @@ func remedyCases() map[string]remedyCase {
 		})
 	}
 
-	mixed := outage("0.8.0", "billing", 1)
-	mixed.Version = "0.7.0"
-	mixed.Member("pod-old").Requests(130, 190, 100, EmptyFetches)
-
 	paused := outage("0.8.0", "billing", 1)
 	for _, pod := range []string{"pod-a", "pod-b"} {
 		paused.Member(pod).Limited(201, 210, event.ReasonRule, PauseByRule)
 	}
 
 	return map[string]remedyCase{
-		"all work fails":     {outage("0.8.0", "billing", 1), Failing, group + pause, "pauses the group"},
-		"some work fails":    {outage("0.8.0", "billing", 0.5), Failing, "", ""},
-		"already paused":     {paused, Failing, "", "whether processing would succeed now"},
-		"an old proxy":       {outage("0.7.0", "billing", 1), Failing, "", `upgrade proxies "pod-a" and "pod-b"`},
-		"an old, idle proxy": {mixed, Failing, "", `upgrade proxy "pod-old"`},
-		"an early build":     {outage("0.8.0-rc1", "billing", 1), Failing, "", "For that, upgrade"},
-		"an unknown version": {outage("dev", "billing", 1), Failing, "", "For that, upgrade"},
-		"a wildcard":         {outage("0.8.0", "bill*", 1), Failing, "", "No rule is suggested"},
+		"all work fails":    {outage("0.8.0", "billing", 1), Failing, group + pause, "pauses the group"},
+		"some work fails":   {outage("0.8.0", "billing", 0.5), Failing, "", ""},
+		"already paused":    {paused, Failing, "", "whether processing would succeed now"},
+		"a build named dev": {outage("dev", "billing", 1), Failing, group + pause, "pauses the group"},
+		"a commit":          {outage("3c8a3d5f", "billing", 1), Failing, group + pause, "pauses the group"},
+		"a pseudo-version":  {outage("v0.0.0-20260115-3c8a3d5f", "billing", 1), Failing, group + pause, ""},
+		"an own low number": {outage("0.1.0", "billing", 1), Failing, group + pause, "pauses the group"},
+		"a wildcard":        {outage("0.8.0", "bill*", 1), Failing, "", "No rule is suggested"},
 		"YAML in a name": {outage("0.8.0", `a"}, #\`, 1), Failing,
 			`match: {group: "a\"}, #\\", type: fetch` + pause, ""},
 		"locks expire": {expiredBatches(false), Failing, "", ""},

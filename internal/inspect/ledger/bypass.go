@@ -127,7 +127,7 @@ func (v *View) wouldLogEachMember(t *Topic) bool {
 	}
 
 	for _, s := range v.Streams {
-		if s.release.Lacks(release.FetchEvents) && !v.hasEnded(s) {
+		if s.release.Lacks(release.FetchEvents) && !s.logsFetches && !v.hasEnded(s) {
 			return false
 		}
 	}

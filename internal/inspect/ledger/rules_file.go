@@ -39,3 +39,25 @@ func (v *View) ProxiesWithoutRulesFile(group string) (proxies []string) {
 	slices.Sort(proxies)
 	return proxies
 }
+
+// latestRunByProxy returns the latest run of each proxy of a group, or nil for one whose audit events were not read.
+func (v *View) latestRunByProxy(group string) map[string]*Stream {
+	latest := map[string]*Stream{}
+	for _, proxy := range v.ProxiesServing(group, v.From, v.End) {
+		latest[proxy] = nil
+	}
+
+	for _, m := range v.ByGroup[group] {
+		latest[m.Client.Proxy] = nil
+	}
+
+	for proxy := range latest {
+		for _, s := range v.runsByProxy[proxy] {
+			isNewer := latest[proxy] == nil || s.Last > latest[proxy].Last
+			if isNewer && s.firstAt <= v.until {
+				latest[proxy] = s
+			}
+		}
+	}
+	return latest
+}

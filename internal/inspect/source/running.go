@@ -90,7 +90,7 @@ func IsOnThisMachine(baseURL string) bool {
 	return parsed.Hostname() == "localhost" || address.IsLoopback()
 }
 
-// querySinks returns nothing for an older release, and for another machine, which must not choose files on this one.
+// querySinks returns nothing for ackproxy live, and for another machine, which must not choose files on this one.
 func querySinks(ctx context.Context, baseURL string) (sinks Sinks) {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, baseURL+"/sinks", nil)
 	if err != nil || !IsOnThisMachine(baseURL) {

@@ -13,24 +13,23 @@ type Release struct {
 	isPrerelease bool // a build on the way to major.minor.0
 }
 
-// The first releases with some features.
 var (
-	FetchEvents = Release{minor: 7, isPrerelease: true} // logs the fetches that bring no records
-	Rules       = Release{minor: 7}                     // reads a rules file
-	FetchRules  = Release{minor: 8}                     // accepts rules with the type fetch, and states a status
-	Pacing      = Release{minor: 9}                     // applies slow start after a pause, and states its groups
-	Notes       = Release{minor: 9}                     // accepts the note of a rule
-	// reads the record of ended rules, and applies slow start after a rate limit
-	SlowStart = Release{minor: 10}
+	// FetchEvents is the first release whose logs have the fetches that bring no records.
+	FetchEvents = Release{minor: 7, isPrerelease: true}
+	// Rules is the first release that reads a rules file.
+	Rules = Release{minor: 7}
+	// Baseline is a release whose features every running proxy is taken to have, whatever its version says: users who
+	// build ackproxy choose their own versions.
+	Baseline = Release{minor: 15}
 )
 
-// Parse reads a version such as 0.8.0 or v0.9.0-rc1.
+// Parse reads a version such as 0.8.0 or v0.9.0-rc1. Others, such as dev or Go's v0.0.0-DATE-COMMIT, are not known.
 func Parse(version string) (r Release) {
 	var rest string
 	if _, err := fmt.Sscanf(strings.TrimPrefix(version, "v"), "%d.%d.%s", &r.major, &r.minor, &rest); err != nil {
 		return Release{}
 	}
-	r.isPrerelease = strings.HasPrefix(rest, "0-")
+	r.isPrerelease = r != Release{} && strings.HasPrefix(rest, "0-")
 	return r
 }
 

@@ -84,7 +84,7 @@ func standInKubectl(args []string) int {
 	case strings.HasPrefix(command, "--namespace=shop exec pod-a --container=ackproxy -- /ackproxy status"):
 		err = json.NewEncoder(os.Stdout).Encode(roster.Roster{
 			Basis:   roster.FromProxy,
-			Proxies: []roster.Proxy{standIn("pod-a", "0.9.0", read("mounted"))},
+			Proxies: []roster.Proxy{standIn("pod-a", read("mounted"))},
 		})
 	case strings.HasPrefix(command, "--namespace=shop auth whoami"):
 		fmt.Printf("%s", read("user"))

@@ -153,8 +153,7 @@ func (w *rolloutWatch) awaitDrain() error {
 	case holding != nil:
 		return fmt.Errorf(but+"records may still be held on %s (--timeout waits longer)", joinFirstNames(holding))
 	case unknown != nil:
-		return fmt.Errorf(but+"%s does not report what its members hold: it does not respond, or is older than 0.9.0",
-			joinFirstNames(unknown))
+		return fmt.Errorf(but+"%s does not report what its members hold", joinFirstNames(unknown))
 	case len(w.holding) > 0:
 		return fmt.Errorf(but+"%s has ended while its members held records, so they may still be at work",
 			joinFirstNames(slices.Sorted(maps.Keys(w.holding))))

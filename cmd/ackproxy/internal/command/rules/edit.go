@@ -79,8 +79,8 @@ type request struct {
 	successText   string // a sentence for when the change is active
 	undoCommand   string // a command
 
-	// onProxiesKnown may change the result of plan. It may be nil.
-	onProxiesKnown func(*edit)
+	// onStoreKnown is called before plan. It may be nil.
+	onStoreKnown func(*edit)
 }
 
 // store is where a rules file is kept.
@@ -140,6 +140,9 @@ func (o *options) runEdit(cmd *cobra.Command, r request) error {
 	if err := e.locateRulesFileAndProxies(cmd); err != nil {
 		return toExitError(err)
 	}
+	if e.onStoreKnown != nil {
+		e.onStoreKnown(e)
+	}
 	if err := e.checkAndWriteChange(); err != nil {
 		return toExitError(err)
 	}
@@ -191,7 +194,7 @@ func (e *edit) locateRulesFileAndProxies(cmd *cobra.Command) error {
 		return err
 	}
 
-	atPort := newAdminPortObserver(baseURL, cli.Warn(cmd))
+	atPort := newAdminPortObserver(baseURL)
 	if e.observe == nil && e.admin != "" {
 		e.observe = atPort
 	}
@@ -248,13 +251,6 @@ func (e *edit) checkAndWriteChange() error {
 	queryCtx, cancel := failover.WithTimeout(e.ctx, checkTimeout)
 	e.initial = e.observe(queryCtx, nil)
 	cancel()
-
-	if e.onProxiesKnown != nil {
-		e.onProxiesKnown(e)
-		if _, err := e.applyChangeInMemory(text); err != nil {
-			return fmt.Errorf("%s: %w", e.store, err)
-		}
-	}
 
 	if err := e.checkChange(); err != nil {
 		return fmt.Errorf("nothing was changed: %w", err)

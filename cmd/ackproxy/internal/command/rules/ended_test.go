@@ -93,17 +93,10 @@ func TestResumeWithoutARecord(t *testing.T) {
 
 func TestProxyThatDoesNotReadTheRecord(t *testing.T) {
 	t.Parallel()
-	for release, want := range map[string]string{
-		"0.9.0":  "applies no slow start after a rate limit",
-		"0.10.0": "mount the whole directory",
-	} {
-		file := rulesFile(t, "rules: [{name: slow, match: {group: payouts, type: fetch}, do: {rate_per_member: 3}}]")
-		admin := serve(t, map[string]func() any{"/status": func() any {
-			return roster.Roster{
-				Basis:   roster.FromProxy,
-				Proxies: []roster.Proxy{standIn("a", release, []byte(textOf(t, file)))},
-			}
-		}})
-		execute("rules", "remove", "slow", "--rules", file, admin, patiently).want(t, 0, "warning: a", want)
-	}
+	file := rulesFile(t, "rules: [{name: slow, match: {group: payouts, type: fetch}, do: {rate_per_member: 3}}]")
+	admin := serve(t, map[string]func() any{"/status": func() any {
+		return roster.Roster{Basis: roster.FromProxy, Proxies: []roster.Proxy{standIn("a", []byte(textOf(t, file)))}}
+	}})
+	execute("rules", "remove", "slow", "--rules", file, admin, patiently).
+		want(t, 0, "warning: a", "mount the whole directory")
 }

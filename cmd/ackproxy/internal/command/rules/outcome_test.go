@@ -21,10 +21,10 @@ func TestLastLineClaimsOnlyWhatIsConfirmed(t *testing.T) {
 	} {
 		file := rulesFile(t, noRules)
 		admin := serve(t, map[string]func() any{"/status": func() any {
-			a := standIn("a", "0.10.0", []byte(textOf(t, file)))
+			a := standIn("a", []byte(textOf(t, file)))
 			a.Groups = []string{groupOfA}
 			a.Status.Groups[0].Name = groupOfA
-			b := standIn("b", "0.10.0", []byte(noRules))
+			b := standIn("b", []byte(noRules))
 			b.State, b.LastStatus, b.Status = roster.Silent, b.Status, nil
 			return roster.Roster{Basis: roster.FromHeartbeats, Proxies: []roster.Proxy{a, b}}
 		}})
@@ -47,7 +47,7 @@ func TestResumeBesideARemoval(t *testing.T) {
 	file := rulesFile(t,
 		"rules:\n  - {name: out, match: {group: payouts, type: fetch, client_id: w3}, do: {pause: true}}\n")
 	admin := serve(t, map[string]func() any{"/status": func() any {
-		a := standIn("a", "0.10.0", []byte(textOf(t, file)))
+		a := standIn("a", []byte(textOf(t, file)))
 		return roster.Roster{Basis: roster.FromHeartbeats, Proxies: []roster.Proxy{a}}
 	}})
 
@@ -65,7 +65,7 @@ func TestResumeBesideARemovalOfAllMembers(t *testing.T) {
 	file := rulesFile(t,
 		"rules:\n  - {name: out, match: {group: payouts, type: fetch, client_id: '*'}, do: {pause: true}}\n")
 	admin := serve(t, map[string]func() any{"/status": func() any {
-		a := standIn("a", "0.10.0", []byte(textOf(t, file)))
+		a := standIn("a", []byte(textOf(t, file)))
 		return roster.Roster{Basis: roster.FromHeartbeats, Proxies: []roster.Proxy{a}}
 	}})
 

@@ -79,17 +79,17 @@ requires. A second pause of a group, or of the same pod, replaces the first.
 			return planPause(d, &p)
 		}
 		lookUpUser := func(e *edit) {
-			if !hasNote && p.Note == "" {
+			if !hasNote {
 				user = e.userForNote()
 			}
 		}
 
 		return o.runEdit(cmd, request{
-			plan:           plan,
-			onProxiesKnown: lookUpUser,
-			waitsForDrain:  wait,
-			successText:    describePause(&p),
-			undoCommand:    commandForSameTarget(cmd, []string{"resume"}, args, cli.GivenFlags(cmd, "pod")...),
+			plan:          plan,
+			onStoreKnown:  lookUpUser,
+			waitsForDrain: wait,
+			successText:   describePause(&p),
+			undoCommand:   commandForSameTarget(cmd, []string{"resume"}, args, cli.GivenFlags(cmd, "pod")...),
 		})
 	}
 	return cmd

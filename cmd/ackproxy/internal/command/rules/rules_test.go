@@ -150,18 +150,18 @@ func TestEditsOfAFile(t *testing.T) {
 	const own = "rules:\n  - {name: pause-payouts, match: {group: pay*, type: fetch}, do: {pause: true}} # mine\n"
 	const expired = `  - {name: "pause:old", match: {group: old, type: fetch}, do: {pause: true}, until: 2020-01-01T00:00:00Z}` + "\n"
 	file := rulesFile(t, own+expired)
-	offline(t, file, "pause", "payouts", "--dry-run").
+	offline(t, file, "pause", "payouts", "--note=", "--dry-run").
 		want(t, 0, "dry run", "\n-"+expired, `+  - {name: "pause:payouts"`)
 
 	if textOf(t, file) != own+expired {
 		t.Fatal("a dry run has changed the file")
 	}
 
-	offline(t, file, "pause", "payouts", "--for", "1h").
+	offline(t, file, "pause", "payouts", "--note=", "--for", "1h").
 		want(t, 0, "warning: no ackproxy responds", "it is not known whether the change is active")
-	offline(t, file, "pause", "payouts", "--all-out", "--wait").
+	offline(t, file, "pause", "payouts", "--note=", "--all-out", "--wait").
 		want(t, 1, "not all proxies have reported what their members hold")
-	offline(t, file, "pause", "payouts", "--pod", "pod-a").want(t, 0)
+	offline(t, file, "pause", "payouts", "--note=", "--pod", "pod-a").want(t, 0)
 
 	want := own +
 		`  - {name: "pause:payouts", match: {group: "payouts", type: fetch, member: "*"}, do: {pause: true}}` + "\n" +

@@ -9,7 +9,6 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/view/proxies"
 	"github.com/ackproxy/ackproxy/internal/auditformat/proxystatus"
 	"github.com/ackproxy/ackproxy/internal/inspect/roster"
-	"github.com/ackproxy/ackproxy/internal/inspect/source"
 	"github.com/ackproxy/ackproxy/internal/inspect/source/kafkalog"
 	"github.com/ackproxy/ackproxy/internal/kafka/failover"
 )
@@ -90,7 +89,7 @@ func snapshotFromRoster(r roster.Roster, err error) fleetSnapshot {
 			p.unresponsive = true
 			p.lastStatus = row.LastStatus
 		case p.status == nil:
-			p.noStatusReason = "reports no status, as before 0.8.0"
+			p.noStatusReason = "reports no status"
 		}
 
 		for _, g := range cmp.Or(p.status, p.lastStatus, &proxystatus.Status{}).Groups { // a roster keeps only so many
@@ -105,11 +104,11 @@ func snapshotFromRoster(r roster.Roster, err error) fleetSnapshot {
 // adminPortTimeout limits the wait for one response of an admin port.
 const adminPortTimeout = 5 * time.Second
 
-func newAdminPortObserver(baseURL string, warn source.Warn) proxyStatusQuery {
+func newAdminPortObserver(baseURL string) proxyStatusQuery {
 	return func(ctx context.Context, _ map[string]proxy) fleetSnapshot {
 		ctx, cancel := context.WithTimeout(ctx, adminPortTimeout)
 		defer cancel()
-		return snapshotFromRoster(proxies.FromPort(ctx, baseURL, warn))
+		return snapshotFromRoster(proxies.FromPort(ctx, baseURL))
 	}
 }
 

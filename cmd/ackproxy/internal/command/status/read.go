@@ -63,7 +63,7 @@ func queryRosterFromAdminPort(cmd *cobra.Command, in cli.LogInput) (roster.Roste
 	if err != nil {
 		return roster.Roster{}, err
 	}
-	found, err := proxies.FromPort(cli.ContextOf(cmd), base, cli.Warn(cmd))
+	found, err := proxies.FromPort(cli.ContextOf(cmd), base)
 	if _, silent := errors.AsType[*proxies.NoResponseError](err); silent {
 		err = fmt.Errorf("%w (use --admin to set its address, or --from for an audit topic)", err)
 	}

@@ -25,8 +25,7 @@ checksum and whether they are stale, paused groups, plugins that are down, and d
 wait in its spool or were refused. Keys and header values of rules are never shown.
 
 A ! marks what needs attention, and a proxy whose version, rules or policies differ from its peers. Peers
-serve a common share group. What a proxy has not reported is "unknown", as for a silent proxy or an
-older release.
+serve a common share group. What a proxy has not reported is "unknown", as for a silent proxy.
 
 Without a log, status asks the admin port on this machine, which belongs to a proxy or to "ackproxy
 live". In a pod, ACKPROXY_ADMIN_LISTEN gives its address. With FILE, - or piped input, it reads audit

@@ -248,7 +248,7 @@ func TestOnlyReadersOfTheLogGetTheStatus(t *testing.T) {
 	}
 }
 
-func TestOlderReleasesAndMistakes(t *testing.T) {
+func TestOlderLogsAndMistakes(t *testing.T) {
 	t.Parallel()
 	const line = `{"v":1,"type":"audit.control","id":"01","stream":{"id":"old/1","seq":1},"time":{"event":"2026-01-15T09:00:00.000000Z"},` +
 		`"proxy":{"instance":"old","version":"0.7.0"},"control":{"kind":"start"}}` + "\n"
@@ -268,7 +268,7 @@ func TestOlderReleasesAndMistakes(t *testing.T) {
 		status int
 	}{
 		{line, nil, unknown, 0},
-		{"", []string{"--admin", serve("/events", line)}, unknown, 0},
+		{"", []string{"--admin", serve("/events", line)}, "is not the admin port of a proxy", 1},
 		{line, []string{"--since", "2026-01-16"}, "no proxy was found", 1},
 		{"", []string{"--admin", serve("/status", `{"status":"up"}`)}, "is not an ackproxy status", 1},
 		{"", []string{"--admin", testkit.UnusedAddress(t)}, "no ackproxy responds", 1},

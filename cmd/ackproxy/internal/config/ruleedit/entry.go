@@ -11,12 +11,13 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/ackproxy/ackproxy/internal/rules"
+	"github.com/ackproxy/ackproxy/internal/util/release"
 )
 
 // Entry is a valid rule that can be added to a document.
 type Entry struct {
 	rules.Rule
-	Requirements []rules.Requirement
+	Requirements []rules.Key
 	node         *yaml.Node
 }
 
@@ -49,7 +50,7 @@ func ParseEntry(text string) (*Entry, error) {
 	}
 
 	e.Rule = read[0]
-	e.Requirements = e.Rule.Requirements(func(path string) bool { return m.Written(key + "." + path) })
+	e.Requirements = rules.KeysAfter(release.Baseline, func(path string) bool { return m.Written(key + "." + path) })
 	return e, nil
 }
 

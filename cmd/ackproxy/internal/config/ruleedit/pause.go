@@ -12,8 +12,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/rules"
 )
 
-// PausePrefix begins the name of each rule of "ackproxy pause". Only the name tells them from the user's own, because
-// any other word would keep 0.8.0 from reading the file.
+// PausePrefix begins the name of each rule of "ackproxy pause". Only the name tells them from the user's own.
 const PausePrefix = "pause:"
 
 // Pause is what "ackproxy pause" asks for.

@@ -147,7 +147,7 @@ func (p *Page) collectLag(out chan<- prometheus.Metric) {
 }
 
 // collectFetchLimits uses two sources. Statuses show a rule before it has affected a fetch. Limit events also cover
-// policies and release 0.8.0. The removal of a pod does not count, because the lag stays meaningful.
+// policies. The removal of a pod does not count, because the lag stays meaningful.
 func collectFetchLimits(out chan<- prometheus.Metric, limits []findings.FetchLimit, fleet roster.Roster) {
 	heldBack := gauges{}
 	add := func(group string) {
