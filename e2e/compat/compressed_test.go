@@ -16,7 +16,8 @@ func TestCompressedBacklogRollback(t *testing.T) {
 	rig.journalBytes = "1MiB"
 	g := rig.startWith(newer, rig.unreachableSink())
 	member, _ := rig.receive(g, "billing")
-	producer := rig.connect(rig.broker, kgo.DefaultProduceTopic(sourceTopic), kgo.ProducerLinger(0), kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	producer := rig.connect(rig.broker, kgo.DefaultProduceTopic(sourceTopic), kgo.ProducerLinger(0),
+		kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	for len(rig.compressedSegments()) < 2 {
 		check(t, producer.ProduceSync(rig.ctx, &kgo.Record{}).FirstErr())
 		check(t, member.PollFetches(rig.ctx).Err())

@@ -27,14 +27,19 @@ func otherModule(t *testing.T, program string) string {
 	dir := t.TempDir()
 	write(t, filepath.Join(dir, "main.go"), program)
 	output(t, dir, "go", "mod", "init", "example.com/user")
-	// A workspace finds the checkout's packages in the build cache. With a replace directive, Go would compile them again.
+	// A workspace finds the checkout's packages in the build cache. With a replace directive, Go compiles them again.
 	output(t, dir, "go", "work", "init", ".", root(t))
 	return dir
 }
 
 func writeCredentials(t *testing.T, dir string) {
 	ca := certgen.NewCA("test")
-	for name, pair := range map[string]certgen.Pair{"ca": ca.Pair, "server": ca.Server([]string{"127.0.0.1"}), "client": ca.Client("alice")} {
+	pairs := map[string]certgen.Pair{
+		"ca":     ca.Pair,
+		"server": ca.Server([]string{"127.0.0.1"}),
+		"client": ca.Client("alice"),
+	}
+	for name, pair := range pairs {
 		check(t, os.Mkdir(filepath.Join(dir, name), 0o700))
 		check(t, pair.Write(filepath.Join(dir, name)))
 	}

@@ -8,16 +8,21 @@ import (
 	"testing"
 )
 
-// TestHelmValues compares the schemas of the charts, and renders the checkout's charts with the values of the last release.
+// TestHelmValues compares the charts' schemas, and renders the checkout's charts with the last release's values.
 func TestHelmValues(t *testing.T) {
 	t.Parallel()
 	source, pinned := upgraded(t), filepath.Join(root(t), ".ci/tool")
-	for chart, samples := range map[string]string{"helm/ackproxy": "helm/golden/values", "helm/ackproxy-inject": "helm/golden/inject/values"} {
+	samplesByChart := map[string]string{
+		"helm/ackproxy":        "helm/golden/values",
+		"helm/ackproxy-inject": "helm/golden/inject/values",
+	}
+	for chart, samples := range samplesByChart {
 		wantAll(t, chart+": value", schemaValues(t, source, chart), schemaValues(t, root(t), chart))
 		files, err := os.ReadDir(filepath.Join(source, samples))
 		check(t, err)
 		for _, f := range files {
-			output(t, source, pinned, "helm", "template", "test", filepath.Join(root(t), chart), "--kube-version", "1.36.0",
+			output(t, source, pinned, "helm", "template", "test", filepath.Join(root(t), chart),
+				"--kube-version", "1.36.0",
 				"-f", filepath.Join(chart, "values.yaml"), "-f", filepath.Join(samples, f.Name()))
 		}
 	}

@@ -65,7 +65,9 @@ func TestJournalRollback(t *testing.T) {
 		g = rig.startWith(newer, rig.topicSink())
 		rig.accept(g, "back")
 		check(t, g.Stop())
-		rig.wantBothSinks(map[string]string{"new": answered, "new-open": recovered, "old": answered, "old-open": recovered, "back": answered})
+		rig.wantBothSinks(map[string]string{
+			"new": answered, "new-open": recovered, "old": answered, "old-open": recovered, "back": answered,
+		})
 	})
 	t.Run("the release sends the backlog", func(t *testing.T) {
 		t.Parallel()

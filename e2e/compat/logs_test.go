@@ -123,7 +123,8 @@ func TestStoredAuditTopic(t *testing.T) {
 		if r == lastRelease(t) {
 			for _, command := range []string{"explain orders/0/0", "audit verify"} {
 				args := append(strings.Fields(command+" -o json"), from...)
-				wantAll(t, command+": field", jsonFields(t, output(t, "", r.program(t), args...)), jsonFields(t, output(t, "", current(t), args...)))
+				released := jsonFields(t, output(t, "", r.program(t), args...))
+				wantAll(t, command+": field", released, jsonFields(t, output(t, "", current(t), args...)))
 			}
 		}
 

@@ -56,7 +56,8 @@ func Example_readAndReplay() {
 	info, isDeadLetter := letter.Read(headers)
 	fmt.Println(isDeadLetter, info.Group, info.Topic, info.Partition, info.Offset)
 
-	result := must(redrive.Run(ctx, redrive.Options{Client: []kgo.Opt{kgo.SeedBrokers(config.Upstream...)}, Topic: "dlq.orders"}))
+	options := redrive.Options{Client: []kgo.Opt{kgo.SeedBrokers(config.Upstream...)}, Topic: "dlq.orders"}
+	result := must(redrive.Run(ctx, options))
 	fmt.Println("replayed:", result.Redriven)
 	// Output:
 	// true billing orders 0 0

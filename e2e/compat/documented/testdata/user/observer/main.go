@@ -1,4 +1,4 @@
-// Command observer is a plugin that only observes. The SDK finds its methods by their names, so it writes down each call.
+// Command observer is a plugin that only observes. The SDK finds its methods by name, so it writes down each call.
 package main
 
 import (
