@@ -18,11 +18,11 @@ import (
 	"github.com/ackproxy/ackproxy/e2e/deadletter"
 	"github.com/ackproxy/ackproxy/e2e/gateway"
 	"github.com/ackproxy/ackproxy/internal/testkit"
-	"github.com/ackproxy/ackproxy/policy/audit"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
 // audited stops the gateway and returns the audited acknowledgements of a group.
-func (r *attackRig) audited(t *testing.T, group string) (all []*audit.Event) {
+func (r *attackRig) audited(t *testing.T, group string) (all []*event.Event) {
 	t.Helper()
 	if r.Running() {
 		if err := r.Stop(); err != nil {
@@ -43,7 +43,7 @@ func (r *attackRig) audited(t *testing.T, group string) (all []*audit.Event) {
 		if !bytes.Contains(line, name) {
 			continue
 		}
-		e, err := audit.ParseLine(bytes.TrimSpace(line))
+		e, err := event.Parse(bytes.TrimSpace(line))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -55,7 +55,7 @@ func (r *attackRig) audited(t *testing.T, group string) (all []*audit.Event) {
 
 // offsets returns the offsets of Alice's topic that, by the audit, were acknowledged with this type and accepted by the
 // broker.
-func (r *attackRig) offsets(lines []*audit.Event, kind string) map[int64]bool {
+func (r *attackRig) offsets(lines []*event.Event, kind string) map[int64]bool {
 	all := map[int64]bool{}
 	for _, l := range lines {
 		if l.Target.TopicID != r.uuid() || l.Verdict.State != "accepted" {

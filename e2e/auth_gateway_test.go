@@ -16,7 +16,7 @@ import (
 	"github.com/ackproxy/ackproxy/e2e/kafka"
 	"github.com/ackproxy/ackproxy/internal/certs/certgen"
 	"github.com/ackproxy/ackproxy/internal/testkit"
-	"github.com/ackproxy/ackproxy/policy/audit"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
 // gate is a gateway with TLS on both sides, in front of one listener of the brokers. It authenticates clients in the
@@ -98,7 +98,7 @@ func (g *gate) renewed(t *testing.T) {
 }
 
 // named checks that each audit line of a client has its principal and says how the principal was verified.
-func named(t *testing.T, lines []*audit.Event, one *client.Client, w way) {
+func named(t *testing.T, lines []*event.Event, one *client.Client, w way) {
 	t.Helper()
 	for _, l := range lines {
 		if a := l.Actor; a.Claimed.ClientID != nil && *a.Claimed.ClientID == one.ID {

@@ -8,7 +8,7 @@ import (
 	"github.com/ackproxy/ackproxy/e2e/gateway"
 	"github.com/ackproxy/ackproxy/e2e/kafka"
 	"github.com/ackproxy/ackproxy/e2e/ledger"
-	"github.com/ackproxy/ackproxy/policy/audit"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
 // TestClients: the audit has every acknowledgement of each client library, in each mode and on both carriers. Count,
@@ -57,7 +57,7 @@ func matrix(t *testing.T, c *kafka.Cluster, kinds []client.Kind, modes []string)
 }
 
 // calm checks one client of a matrix. Nothing may have failed.
-func calm(t *testing.T, c *client.Client, lines []*audit.Event, topicID string, brokers int) {
+func calm(t *testing.T, c *client.Client, lines []*event.Event, topicID string, brokers int) {
 	entries := compare(t, lines, topicID, true, c)
 	if got := c.Settled(); got != partitions*perPartition {
 		t.Errorf("%d records settled", got)
@@ -76,7 +76,7 @@ func calm(t *testing.T, c *client.Client, lines []*audit.Event, topicID string, 
 
 // even checks that the audit marks nothing as odd, and that the client released all delivered records that it did not
 // settle.
-func even(t *testing.T, c *client.Client, lines []*audit.Event) {
+func even(t *testing.T, c *client.Client, lines []*event.Event) {
 	n, odd := map[string]int{}, 0
 	for _, l := range lines {
 		if id := l.Actor.Claimed.ClientID; id == nil || *id != c.ID {

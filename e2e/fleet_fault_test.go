@@ -19,7 +19,7 @@ import (
 	"github.com/ackproxy/ackproxy/e2e/kafka"
 	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/internal/testkit/testenv"
-	"github.com/ackproxy/ackproxy/policy/audit"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
 // TestFleetKills: the members accept everything, and in the end the broker has settled everything. So it has applied
@@ -76,7 +76,7 @@ func TestFleetKills(t *testing.T) {
 func recoveredVerdicts(lines []string) map[string]int {
 	counts := map[string]int{}
 	for _, line := range lines {
-		e, err := audit.ParseLine([]byte(line))
+		e, err := event.Parse([]byte(line))
 		if err == nil && e.RecoveredFrom != "" && e.Type == "share.ack" {
 			counts[e.Verdict.State]++
 		}
@@ -94,13 +94,13 @@ type loggedAccept struct {
 func loggedAccepts(lines []string) map[loggedAccept]bool {
 	all := map[loggedAccept]bool{}
 	for _, line := range lines {
-		e, err := audit.ParseLine([]byte(line))
+		e, err := event.Parse([]byte(line))
 		if err != nil || !e.Verdict.MayBeApplied() {
 			continue
 		}
 		for _, a := range e.Ack.Asked {
 			for offset := a.First; offset <= a.Last && a.Type == "accept"; offset++ {
-				at := slices.IndexFunc(e.Ack.Delivery, func(d audit.Delivery) bool { return d.First <= offset && offset <= d.Last })
+				at := slices.IndexFunc(e.Ack.Delivery, func(d event.Delivery) bool { return d.First <= offset && offset <= d.Last })
 				for count := 1; count <= 10; count++ { // a line shows at most four deliveries
 					if at >= 0 && e.Ack.Delivery[at].Count == count || at < 0 && (e.Ack.DeliveryOmitted > 0 || e.Verdict.State == "accepted") {
 						key := loggedAccept{e.Target.Group, int64(offset), count}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy/audit"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
 // TestSmallAuditTopic: a backlog reaches a topic with a small max.message.bytes. Lines that are too large by themselves
@@ -45,7 +46,7 @@ func TestSmallAuditTopic(t *testing.T) {
 		testkit.Within(t, 2*time.Minute, "all lines, or their gap", func() bool {
 			stored, lost := 0, 0
 			for _, line := range topicLines(t, c, topic) {
-				e, err := audit.ParseLine([]byte(line))
+				e, err := event.Parse([]byte(line))
 				noError(t, err)
 				if e.Control.Kind == "note" {
 					stored++

@@ -21,7 +21,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/certs/certgen"
 	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/internal/testkit/testenv"
-	"github.com/ackproxy/ackproxy/policy/audit"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
 // balancerHost is where HAProxy listens and connects from. No client has this address.
@@ -32,7 +32,7 @@ type balanced struct {
 	dir      string
 	port     int
 	replicas []*gateway.Gateway
-	lines    []*audit.Event // of the processes that have ended
+	lines    []*event.Event // of the processes that have ended
 }
 
 func (b *balanced) path(name string) string { return filepath.Join(b.dir, name) }
@@ -216,8 +216,8 @@ func (b *balanced) checkAudit(t *testing.T, l load, records int) {
 			t.Error("a client or a health check was refused")
 		}
 	}
-	acks := slices.DeleteFunc(b.lines, func(e *audit.Event) bool { return e.Type != "share.ack" })
-	slices.SortStableFunc(acks, func(a, b *audit.Event) int { return a.Time.Request.Compare(b.Time.Request) })
+	acks := slices.DeleteFunc(b.lines, func(e *event.Event) bool { return e.Type != "share.ack" })
+	slices.SortStableFunc(acks, func(a, b *event.Event) int { return a.Time.Request.Compare(b.Time.Request) })
 	clients := b.haproxyLog()
 	for _, e := range acks {
 		if e.Actor.AddressSource != "proxy_protocol" || !strings.Contains(clients, "client="+e.Actor.Address+";") {

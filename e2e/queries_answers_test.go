@@ -7,15 +7,15 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ackproxy/ackproxy/policy/audit"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
 // answers computes the expected answers to the queries of docs/queries.md, by their titles. The rows may be in any
 // order. A space separates cells, and "-" is null.
-var answers = map[string]func([]*audit.Event) []string{
-	"What was refused, and why?": func(all []*audit.Event) []string {
+var answers = map[string]func([]*event.Event) []string{
+	"What was refused, and why?": func(all []*event.Event) []string {
 		sum := sums{}
-		asked(all, func(e *audit.Event, r audit.Range) {
+		asked(all, func(e *event.Event, r event.Range) {
 			if e.Verdict.State != "accepted" {
 				sum.add(r.First, r.Last, who(e), r.Type, e.Verdict.State, e.Verdict.ErrorName)
 			}
@@ -25,7 +25,7 @@ var answers = map[string]func([]*audit.Event) []string{
 	"Which records were delivered more than three times?": cameOften,
 	"How did hold times change?":                          held,
 	"What did a member do before it crashed?":             vanished,
-	"Which acknowledgements were late, or odd?": func(all []*audit.Event) []string {
+	"Which acknowledgements were late, or odd?": func(all []*event.Event) []string {
 		sum := sums{}
 		for _, e := range all {
 			for _, a := range e.Anomalies {
@@ -38,14 +38,14 @@ var answers = map[string]func([]*audit.Event) []string{
 }
 
 // latestLetters counts records by what the latest line says about their dead letter.
-func latestLetters(all []*audit.Event) []string {
+func latestLetters(all []*event.Event) []string {
 	type record struct {
 		group, topicID string
 		partition      int32
-		offset         audit.Offset
+		offset         event.Offset
 	}
 	latest := map[record][]string{}
-	for _, e := range slices.SortedStableFunc(slices.Values(all), func(a, b *audit.Event) int { return a.At().Compare(b.At()) }) {
+	for _, e := range slices.SortedStableFunc(slices.Values(all), func(a, b *event.Event) int { return a.At().Compare(b.At()) }) {
 		for _, letters := range e.DeadLetters {
 			for _, r := range letters.Ranges {
 				for offset := r.First; offset <= r.Last; offset++ {
@@ -64,7 +64,7 @@ func latestLetters(all []*audit.Event) []string {
 // sums counts records. The key is the row's cells before the count.
 type sums map[string]uint64
 
-func (s sums) add(first, last audit.Offset, cells ...string) {
+func (s sums) add(first, last event.Offset, cells ...string) {
 	s[strings.Join(cells, " ")] += uint64(last-first) + 1
 }
 
@@ -76,7 +76,7 @@ func (s sums) rows() (rows []string) {
 }
 
 // asked visits the requested acknowledgements, without the malformed and the superseded ones.
-func asked(all []*audit.Event, visit func(*audit.Event, audit.Range)) {
+func asked(all []*event.Event, visit func(*event.Event, event.Range)) {
 	for _, e := range all {
 		for _, r := range e.Ack.Asked {
 			if r.Type != "" && !r.Superseded {
@@ -87,7 +87,7 @@ func asked(all []*audit.Event, visit func(*audit.Event, audit.Range)) {
 }
 
 // who returns the proxy, the client and its group.
-func who(e *audit.Event) string {
+func who(e *event.Event) string {
 	return e.Proxy.Instance + " " + *e.Actor.Claimed.ClientID + " " + e.Target.Group
 }
 
@@ -101,7 +101,7 @@ func millis(ms float64) string {
 }
 
 // at returns the time of an event.
-func at(e *audit.Event) time.Time {
+func at(e *event.Event) time.Time {
 	if e.Time.Event != nil {
 		return *e.Time.Event
 	}
@@ -109,11 +109,11 @@ func at(e *audit.Event) time.Time {
 }
 
 // place returns the row cells that identify a record.
-func place(e *audit.Event, o audit.Offset) string {
+func place(e *event.Event, o event.Offset) string {
 	return fmt.Sprint(e.Target.Group, " ", e.Target.Topic, " ", e.Target.Partition, " ", o)
 }
 
-func cameOften(all []*audit.Event) (rows []string) {
+func cameOften(all []*event.Event) (rows []string) {
 	often := map[string]string{}
 	for _, e := range all {
 		for _, r := range e.Lease.Ranges {
@@ -129,9 +129,9 @@ func cameOften(all []*audit.Event) (rows []string) {
 }
 
 // held follows each delivery of a record. No lock of the log expires without a lock_timeout.
-func held(all []*audit.Event) (rows []string) {
+func held(all []*event.Event) (rows []string) {
 	type delivery struct{ row, record, acquired string }
-	of := func(e *audit.Event, acquired time.Time, o audit.Offset) delivery {
+	of := func(e *event.Event, acquired time.Time, o event.Offset) delivery {
 		return delivery{fmt.Sprint(stamp(acquired.Truncate(time.Hour)), " ", e.Proxy.Instance, " ", e.Target.Group), place(e, o), stamp(acquired)}
 	}
 	holds := map[delivery]float64{}
@@ -142,7 +142,7 @@ func held(all []*audit.Event) (rows []string) {
 			}
 		}
 	}
-	asked(all, func(e *audit.Event, r audit.Range) {
+	asked(all, func(e *event.Event, r event.Range) {
 		for _, d := range e.Ack.Delivery {
 			for o := max(r.First, d.First); r.Type != "renew" && o <= min(r.Last, d.Last); o++ {
 				holds[of(e, d.Acquired, o)] = d.HeldMs
@@ -161,7 +161,7 @@ func held(all []*audit.Event) (rows []string) {
 	return rows
 }
 
-func vanished(all []*audit.Event) (rows []string) {
+func vanished(all []*event.Event) (rows []string) {
 	member := ""
 	for _, e := range all {
 		if e.Lease.Reason == "connection_closed" {
@@ -172,7 +172,7 @@ func vanished(all []*audit.Event) (rows []string) {
 		if e.Actor.MemberID != member {
 			continue
 		}
-		row := func(what string, first, last audit.Offset, state, why string) {
+		row := func(what string, first, last event.Offset, state, why string) {
 			rows = append(rows, fmt.Sprint(stamp(at(e)), " ", e.Proxy.Instance, " ", *e.Actor.Claimed.ClientID, " ", what, " ", e.Target.Topic, " ", e.Target.Partition, " ",
 				first, " ", last, " ", state, " ", why))
 		}

@@ -18,7 +18,7 @@ import (
 	"github.com/ackproxy/ackproxy/e2e/deadletter"
 	"github.com/ackproxy/ackproxy/e2e/gateway"
 	"github.com/ackproxy/ackproxy/internal/testkit"
-	"github.com/ackproxy/ackproxy/policy/audit"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
 // The topic that the consumers in the log share. It has one partition.
@@ -147,7 +147,7 @@ func (r *queriesRig) play(t *testing.T) {
 
 	three.settle(three.take(5), accept)
 	three.Close()
-	r.logged(t, func(e *audit.Event) bool { return e.Lease.Reason == "connection_closed" })
+	r.logged(t, func(e *event.Event) bool { return e.Lease.Reason == "connection_closed" })
 	one.settle(one.take(4), accept, accept, accept, accept)
 
 	r.consumer(t, "billing", "stranger").ask(attack.Ack{Last: math.MaxInt64, Types: attack.Rejects},
@@ -158,11 +158,11 @@ func (r *queriesRig) play(t *testing.T) {
 	taken := next.take(queriesRecords)
 	slow.settle(late, accept, accept)
 	next.settle(taken, attack.Repeat(queriesRecords, accept)...)
-	r.logged(t, func(e *audit.Event) bool { return e.Lease.Reason == "lock_timeout" })
+	r.logged(t, func(e *event.Event) bool { return e.Lease.Reason == "lock_timeout" })
 
 	held := two.take(3)
 	two.settle(held, renew, renew, renew)
-	r.logged(t, func(e *audit.Event) bool { return len(e.Ack.Asked) == 1 && int64(e.Ack.Asked[0].First) == held })
+	r.logged(t, func(e *event.Event) bool { return len(e.Ack.Asked) == 1 && int64(e.Ack.Asked[0].First) == held })
 	if err := r.Kill(); err != nil {
 		t.Fatal(err)
 	}
@@ -184,7 +184,7 @@ func (r *queriesRig) spooled(f func()) {
 }
 
 // logged waits until the log has a matching event.
-func (r *queriesRig) logged(t *testing.T, is func(*audit.Event) bool) {
+func (r *queriesRig) logged(t *testing.T, is func(*event.Event) bool) {
 	t.Helper()
 	testkit.Within(t, time.Minute, "an event of the log", func() bool {
 		for _, e := range r.events(t) {
@@ -197,7 +197,7 @@ func (r *queriesRig) logged(t *testing.T, is func(*audit.Event) bool) {
 }
 
 // events returns the events of all complete lines of the log.
-func (r *queriesRig) events(t *testing.T) []*audit.Event {
+func (r *queriesRig) events(t *testing.T) []*event.Event {
 	text, err := os.ReadFile(r.Audit)
 	if err != nil {
 		t.Fatal(err)
@@ -205,9 +205,9 @@ func (r *queriesRig) events(t *testing.T) []*audit.Event {
 	return parsed(t, text[:bytes.LastIndexByte(text, '\n')+1])
 }
 
-func parsed(t *testing.T, log []byte) (all []*audit.Event) {
+func parsed(t *testing.T, log []byte) (all []*event.Event) {
 	for line := range bytes.Lines(log) {
-		e, err := audit.ParseLine(line)
+		e, err := event.Parse(line)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -218,7 +218,7 @@ func parsed(t *testing.T, log []byte) (all []*audit.Event) {
 
 // archive writes the log to a folder, in the state of a log after some time, and returns its events. The older half is
 // compressed. The other half has an incomplete line, and repeats some lines of the older one.
-func (r *queriesRig) archive(t *testing.T, folder string) []*audit.Event {
+func (r *queriesRig) archive(t *testing.T, folder string) []*event.Event {
 	text, err := os.ReadFile(r.Audit)
 	if err != nil {
 		t.Fatal(err)

@@ -13,7 +13,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/e2e/attack"
 	"github.com/ackproxy/ackproxy/e2e/gateway"
-	"github.com/ackproxy/ackproxy/policy/audit"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
 // TestRequestErrors has a broker refuse a consumer. The metrics, the log and tail must name the error.
@@ -88,11 +88,11 @@ func (r *attackRig) awaitSeries(t *testing.T, prefix string) {
 }
 
 // awaitRefusal waits for an error in the metrics, stops the proxy, and returns the first line with that error.
-func (r *attackRig) awaitRefusal(t *testing.T, api, name, groupLabel string) *audit.Event {
+func (r *attackRig) awaitRefusal(t *testing.T, api, name, groupLabel string) *event.Event {
 	t.Helper()
 	r.awaitSeries(t, fmt.Sprintf("ackproxy_share_request_errors_total{api=%q,error=%q,group=%q}", api, name, groupLabel))
 	lines := audited(t, r.Gateway)
-	i := slices.IndexFunc(lines, func(e *audit.Event) bool { return e.Requests != nil && e.Requests.ErrorName == name })
+	i := slices.IndexFunc(lines, func(e *event.Event) bool { return e.Requests != nil && e.Requests.ErrorName == name })
 	if i < 0 {
 		t.Fatalf("no line has %s", name)
 	}

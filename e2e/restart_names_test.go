@@ -23,7 +23,7 @@ import (
 	"github.com/ackproxy/ackproxy/e2e/kafka"
 	"github.com/ackproxy/ackproxy/e2e/restart"
 	"github.com/ackproxy/ackproxy/internal/testkit"
-	"github.com/ackproxy/ackproxy/policy/audit"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
 // namesCluster returns brokers with SASL on which Alice may read the topics and groups of the test.
@@ -55,11 +55,11 @@ func namesProxy(t *testing.T, c *kafka.Cluster, addr func(*kafka.Node) string, s
 }
 
 // takeLines returns the lines of an ended gateway that are about a topic, and removes its audit file and its state.
-func takeLines(t *testing.T, g *gateway.Gateway) (lines []*audit.Event) {
+func takeLines(t *testing.T, g *gateway.Gateway) (lines []*event.Event) {
 	text, err := os.ReadFile(g.Audit)
 	noError(t, err, os.Remove(g.Audit), os.RemoveAll(filepath.Join(g.Dir, "state")))
 	for line := range bytes.Lines(text[:bytes.LastIndexByte(text, '\n')+1]) { // a kill may leave half a line
-		e, err := audit.ParseLine(line)
+		e, err := event.Parse(line)
 		noError(t, err)
 		if e.Target.TopicID != "" {
 			lines = append(lines, e)
@@ -139,9 +139,9 @@ func restartUnder(t *testing.T, c *kafka.Cluster, kind client.Kind, name string,
 
 // isConfirmedTooLate reports whether a line is about a refused acknowledgement, and the member got its first records only
 // when the line's wait for a name was nearly over. That happens on a machine that stalls.
-func isConfirmedTooLate(e *audit.Event, all []*audit.Event) bool {
+func isConfirmedTooLate(e *event.Event, all []*event.Event) bool {
 	const patience = 4 * time.Second
-	inTime := func(other *audit.Event) bool {
+	inTime := func(other *event.Event) bool {
 		return other.Type == "share.acquire" && other.At().Sub(e.At()) < patience
 	}
 	return e.Verdict.State == "refused" && !slices.ContainsFunc(all, inTime)

@@ -14,7 +14,7 @@ import (
 	"github.com/ackproxy/ackproxy/e2e/gateway"
 	"github.com/ackproxy/ackproxy/e2e/kafka"
 	"github.com/ackproxy/ackproxy/e2e/ledger"
-	"github.com/ackproxy/ackproxy/policy/audit"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
 // proxy starts a gateway in front of a cluster. It stops with the test, unless the test has stopped it before.
@@ -113,7 +113,7 @@ func within(t *testing.T, d time.Duration) context.Context {
 }
 
 // compare compares the output of the clients of one group with the audit, record by record.
-func compare(t *testing.T, lines []*audit.Event, topicID string, calm bool, clients ...*client.Client) map[ledger.Key][]ledger.Entry {
+func compare(t *testing.T, lines []*event.Event, topicID string, calm bool, clients ...*client.Client) map[ledger.Key][]ledger.Entry {
 	t.Helper()
 	if gateway.Direct() {
 		return nil
@@ -135,7 +135,7 @@ func compare(t *testing.T, lines []*audit.Event, topicID string, calm bool, clie
 }
 
 // audited stops the gateway, which writes the last lines, and reads the audit file.
-func audited(t *testing.T, g *gateway.Gateway) []*audit.Event {
+func audited(t *testing.T, g *gateway.Gateway) []*event.Event {
 	t.Helper()
 	if err := g.Stop(); err != nil {
 		t.Fatal(err)

@@ -43,7 +43,7 @@ var checksOnly = regexp.MustCompile(`^(?i:check|validate|warn)`)
 // onlyChecked has the settings that need no more than a check.
 var onlyChecked = []string{
 	"chaos.Everything", "chaos.Force", "chaos.Rejected", // they say what a check allows
-	"dlq.QueueTransactions", "rules.Acknowledgements", "rules.Everything", // their help says that they have no effect
+	"rules.Acknowledgements", "rules.Everything", // their help says that they have no effect
 }
 
 func (s *source) testSettingsAreRead(t *testing.T) {

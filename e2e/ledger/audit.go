@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"os"
 
-	"github.com/ackproxy/ackproxy/policy/audit"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
 // maxRange limits the ranges that are expanded. No test acknowledges more at once.
@@ -14,16 +14,16 @@ const maxRange = 1 << 20
 
 // ReadAudit reads an audit file and checks that no line is missing: sequence numbers increase by one, no event was
 // dropped, and every line is readable.
-func ReadAudit(path string) ([]*audit.Event, error) {
+func ReadAudit(path string) ([]*event.Event, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, err
 	}
 	defer f.Close()
-	var all []*audit.Event
+	var all []*event.Event
 	scan := bufio.NewScanner(f)
 	for scan.Scan() {
-		e, err := audit.ParseLine(scan.Bytes())
+		e, err := event.Parse(scan.Bytes())
 		if err != nil {
 			return nil, fmt.Errorf("%s:%d: %w: %s", path, len(all)+1, err, scan.Text())
 		}
@@ -46,7 +46,7 @@ type Entry struct {
 
 // Entries returns the audited acknowledgements of a group and a topic, by client id and record, in the order of the
 // file.
-func Entries(lines []*audit.Event, group, topicID string) (map[Key][]Entry, error) {
+func Entries(lines []*event.Event, group, topicID string) (map[Key][]Entry, error) {
 	all := map[Key][]Entry{}
 	for _, l := range lines {
 		if l.Type != "share.ack" || l.Target.Group != group || l.Target.TopicID != topicID {

@@ -2,7 +2,7 @@ package ledger
 
 import (
 	"github.com/ackproxy/ackproxy/e2e/client"
-	"github.com/ackproxy/ackproxy/policy/audit"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
 // Key is a record and the client that acknowledged it.
@@ -54,7 +54,7 @@ func terminal(kind string) bool { return kind == "accept" || kind == "reject" }
 
 // MayBeApplied reports whether the broker may have applied the acknowledgement.
 func (e Entry) MayBeApplied() bool {
-	v := audit.Verdict{State: e.State, ErrorCode: &e.Code}
+	v := event.Verdict{State: e.State, ErrorCode: &e.Code}
 	return v.MayBeApplied()
 }
 

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/e2e/client"
-	"github.com/ackproxy/ackproxy/policy/audit"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
 // Cost is what restarts cost one or more members.
@@ -39,7 +39,7 @@ type delivery struct {
 }
 
 // costOf counts the cost for the only member of a group, from the member's output and from the audit.
-func costOf(group string, events []client.Event, lines []*audit.Event, restarts []span) Cost {
+func costOf(group string, events []client.Event, lines []*event.Event, restarts []span) Cost {
 	again, failed := map[delivery]bool{}, map[delivery]bool{}
 	var polls []time.Time
 	for _, e := range events {

@@ -7,19 +7,19 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/e2e/client"
-	"github.com/ackproxy/ackproxy/policy/audit"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
 // TestCost: an event that only the member or only the audit saw counts. An event that both saw counts once.
 func TestCost(t *testing.T) {
-	lines := []*audit.Event{}
+	lines := []*event.Event{}
 	for _, text := range []string{
 		`{"v":1,"type":"share.acquire","target":{"group":"g","partition":1},"lease":{"ranges":[{"first":1,"last":9,"count":1},{"first":10,"last":12,"count":2}]}}`,
 		`{"v":1,"type":"share.acquire","target":{"group":"other","partition":1},"lease":{"ranges":[{"first":20,"last":29,"count":2}]}}`,
 		`{"v":1,"type":"share.ack","target":{"group":"g","partition":1},"ack":{"asked":[{"first":1,"last":9,"type":"accept"}]},"verdict":{"state":"accepted"}}`,
 		`{"v":1,"type":"share.ack","target":{"group":"g","partition":1},"ack":{"asked":[{"first":10,"last":11,"type":"accept"}]},"verdict":{"state":"unknown"}}`,
 	} {
-		l, err := audit.ParseLine([]byte(text))
+		l, err := event.Parse([]byte(text))
 		if err != nil {
 			t.Fatal(err)
 		}

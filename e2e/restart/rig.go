@@ -19,7 +19,7 @@ import (
 	"github.com/ackproxy/ackproxy/e2e/kafka"
 	"github.com/ackproxy/ackproxy/e2e/ledger"
 	"github.com/ackproxy/ackproxy/internal/testkit"
-	"github.com/ackproxy/ackproxy/policy/audit"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
 const (
@@ -191,7 +191,7 @@ func (r *rig) leave() (map[string]Cost, error) {
 	if err := errors.Join(append(errs, r.gate.Stop(), r.keep())...); err != nil {
 		return nil, err
 	}
-	var lines []*audit.Event
+	var lines []*event.Event
 	for _, file := range r.audits {
 		some, err := ledger.ReadAudit(file)
 		if err != nil {

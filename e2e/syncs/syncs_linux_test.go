@@ -42,14 +42,14 @@ func TestFilesAreSynced(t *testing.T) {
 		{"internal/spool", "TestEmptyDirectoriesAreRemoved", []requirement{
 			{call: `mkdirat\([^"]*"([^"]*)/q-[^"/]*"`, after: "${1}"},
 		}},
-		{"policy/dlq", "TestDamagedClustersFile", []requirement{renameOf(`clusters\.json\.new`)}},
+		{"policy/dlq", "TestDamagedClustersFile", []requirement{renameOf(`clusters\.json-\d+`)}},
 		{"policy/audit/internal/journal", "TestCompressedSegmentAfterAFault", []requirement{
 			renameOf(`\.draft`), renameInDir(`\.draft`),
 		}},
 		{"policy/audit/internal/sink", "TestLimitOnALogThatWasNeverRotated", []requirement{
 			renameOf(`\.tmp`), renameInDir(`\.tmp`),
 		}},
-		{"proxy/internal/topology", "TestTornStateDoesNotPreventAStart", []requirement{renameOf(`nodes-\d+\.tmp`)}},
+		{"proxy/internal/topology", "TestTornStateDoesNotPreventAStart", []requirement{renameOf(`nodes\.json-\d+`)}},
 		{"internal/rules", "TestLastGoodRules", []requirement{renameOf(`rules-v1/[^"]*`)}},
 		{"cmd/ackproxy/internal/command/rules", "TestRecordOfEndedRules", []requirement{
 			renameOf(`\.ended-\d+`), {call: `ftruncate\(\d+<(.*\.yaml)>`, after: "${1}"},

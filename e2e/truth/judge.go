@@ -17,7 +17,6 @@ import (
 
 	"github.com/ackproxy/ackproxy/e2e/gateway"
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
-	"github.com/ackproxy/ackproxy/policy/audit"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
@@ -72,7 +71,7 @@ func (r *run) read() (*log, error) {
 // add adds an event to each record that it is about.
 func (l *log) add(e *story.Event) {
 	about := map[place]bool{}
-	note := func(first, last audit.Offset) {
+	note := func(first, last event.Offset) {
 		for o := first; o <= last; o++ {
 			about[place{e.Target.Partition, int64(o)}] = true
 		}
@@ -132,7 +131,7 @@ func (l *log) tellWithLimit(p place, limit int) *story.Story {
 // next process notices that the log was cut off.
 func (l *log) missed(got []delivery) bool {
 	return slices.ContainsFunc(l.control, func(e *story.Event) bool {
-		return slices.ContainsFunc(e.Control.Previous, func(p audit.Previous) bool { return p.Ended == audit.CutOff }) &&
+		return slices.ContainsFunc(e.Control.Previous, func(p event.Previous) bool { return p.Ended == event.CutOff }) &&
 			slices.ContainsFunc(got, func(d delivery) bool {
 				return d.at.Before(e.At().Add(l.behind)) && e.At().Sub(d.at) < story.MaxLapseLogDelay
 			})

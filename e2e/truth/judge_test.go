@@ -8,7 +8,6 @@ import (
 	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
 	"github.com/ackproxy/ackproxy/internal/testkit/logtest"
-	"github.com/ackproxy/ackproxy/policy/audit"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
@@ -30,7 +29,7 @@ func TestCheck(t *testing.T) {
 		return s
 	}
 	unanswered := told(story.Unknown)
-	unanswered.Deliveries[0].Steps = []story.Step{{Event: &story.Event{Event: audit.Event{Verdict: audit.Verdict{State: "unknown", Reason: "reply_lost"}}}}}
+	unanswered.Deliveries[0].Steps = []story.Step{{Event: &story.Event{Event: event.Event{Verdict: event.Verdict{State: "unknown", Reason: "reply_lost"}}}}}
 	for _, c := range []struct {
 		name string
 		told *story.Story
@@ -76,11 +75,11 @@ func TestCheck(t *testing.T) {
 func TestMissed(t *testing.T) {
 	start := time.Now()
 	for before, want := range map[time.Duration]bool{time.Second: true, time.Minute: false, -time.Second: false} {
-		for _, ended := range []string{audit.CutOff, "stopped"} {
-			e := &story.Event{Event: audit.Event{Control: &audit.Control{Kind: "start", Previous: []audit.Previous{{Ended: ended}}}}}
+		for _, ended := range []string{event.CutOff, "stopped"} {
+			e := &story.Event{Event: event.Event{Control: &event.Control{Kind: "start", Previous: []event.Previous{{Ended: ended}}}}}
 			e.Time.Event = &start
 			l := &log{control: []*story.Event{e}}
-			if got := l.missed([]delivery{{at: start.Add(-before)}}); got != (want && ended == audit.CutOff) {
+			if got := l.missed([]delivery{{at: start.Add(-before)}}); got != (want && ended == event.CutOff) {
 				t.Errorf("%v before a start, the log %s: %v", before, ended, got)
 			}
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/ackproxy/ackproxy/e2e/tap"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/audit"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
 // auditID identifies a request in the audit.
@@ -69,7 +70,7 @@ func (b *book) check(path string, clients []*client.Client) error {
 	return nil
 }
 
-func (c *checker) line(e *audit.Event) {
+func (c *checker) line(e *event.Event) {
 	if c.seq != 0 && e.Stream.Seq != c.seq+1 {
 		c.mismatch("audit line %d follows %d", e.Stream.Seq, c.seq)
 	}
@@ -83,7 +84,7 @@ func (c *checker) line(e *audit.Event) {
 }
 
 // event compares an event with its decision.
-func (c *checker) event(e *audit.Event) {
+func (c *checker) event(e *event.Event) {
 	d := c.byID[auditID{e.Request.Connection, e.Request.CorrelationID}]
 	var target tap.Target
 	raw, err := base64.RawURLEncoding.DecodeString(e.Target.TopicID)
@@ -117,7 +118,7 @@ func (c *checker) event(e *audit.Event) {
 var kinds = []string{"gap", "accept", "release", "reject", "renew"}
 
 // verdict returns what is wrong with an event's verdict and policy fields; "": nothing.
-func verdict(e *audit.Event, d *decision, p *part, held bool) string {
+func verdict(e *event.Event, d *decision, p *part, held bool) string {
 	code := d.top
 	if code == 0 {
 		code = p.code
@@ -146,7 +147,7 @@ func verdict(e *audit.Event, d *decision, p *part, held bool) string {
 	return ""
 }
 
-func records(ranges []audit.EditRange) (n int64) {
+func records(ranges []event.EditRange) (n int64) {
 	for _, r := range ranges {
 		n += int64(r.Last - r.First + 1)
 	}

@@ -21,6 +21,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/internal/testkit/testenv"
 	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
 // valve is a sink that blocks until it is opened.
@@ -250,7 +251,7 @@ func TestGapOutlastsBlockedRuns(t *testing.T) {
 	stop(t, opened(t, cfg))
 
 	got := accountOf(t, "writer", out.lines())
-	own := slices.DeleteFunc(got.events, func(e *Event) bool {
+	own := slices.DeleteFunc(got.events, func(e *event.Event) bool {
 		return e.RecoveredFrom != first.streamID || e.Control == nil
 	})
 	if len(own) != 1 || own[0].Control.LastSeq != n+2 || got.acks+got.lost != n {

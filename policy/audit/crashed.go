@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"slices"
 
+	"github.com/ackproxy/ackproxy/policy/audit/event"
 	"github.com/ackproxy/ackproxy/policy/audit/internal/journal"
 )
 
@@ -61,7 +62,7 @@ func (s *journalStorage) findRunWithUnknownEnd(outputs []*sinkOutput) (previousR
 	}
 
 	for _, o := range outputs {
-		if o.previous.Ended == CutOff && o.previous.Stream != s.previous.Stream && o.previous.Stream != latest.Stream {
+		if o.previous.Ended == event.CutOff && o.previous.Stream != s.previous.Stream && o.previous.Stream != latest.Stream {
 			return o.previous.Stream
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"testing"
 
+	"github.com/ackproxy/ackproxy/policy/audit/event"
 	"github.com/ackproxy/ackproxy/policy/audit/internal/journal"
 )
 
@@ -23,7 +24,7 @@ func TestRunThatLeftOnlyOfferedLines(t *testing.T) {
 	}
 
 	for lastInSink, want := range map[string]string{"first": "", "second": "", "not journalled": "not journalled"} {
-		output.previous = Previous{Ended: CutOff, Stream: lastInSink}
+		output.previous = event.Previous{Ended: event.CutOff, Stream: lastInSink}
 		if got := storage.findRunWithUnknownEnd([]*sinkOutput{output}); got != want {
 			t.Errorf("the sink ends within the run %q: got the unknown end %q, want %q", lastInSink, got, want)
 		}

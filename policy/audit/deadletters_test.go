@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
 // Every letter is named, however many there are, and no other record seems to have one.
@@ -42,7 +43,7 @@ func TestDeadLettersByOffset(t *testing.T) {
 		}
 
 		for offset := range last + 1 {
-			i := slices.IndexFunc(events, func(e *Event) bool { return e.DeadLetter(offset) != nil })
+			i := slices.IndexFunc(events, func(e *event.Event) bool { return e.DeadLetter(offset) != nil })
 			if (i >= 0) != (offset%2 == 0) ||
 				i >= 0 && (events[i].DeadLetter(offset).State == "spooled") != (offset%100 == 0) {
 				t.Fatalf("offset %d of %d: got its dead letter in event %d, want one only for even offsets, spooled for each 100th",

@@ -12,6 +12,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/internal/testkit/testenv"
 	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
 	"github.com/ackproxy/ackproxy/policy/audit/internal/tally"
 )
 
@@ -54,12 +55,12 @@ type fate struct{ asked, forwarded, by string }
 
 // fatesOf reads the events for one partition. Each offset must appear in only one of them, and an edit only in the
 // event that has its offset.
-func fatesOf(t testing.TB, events []*Event) (all map[Offset]fate, records int64) {
+func fatesOf(t testing.TB, events []*event.Event) (all map[event.Offset]fate, records int64) {
 	t.Helper()
-	all = make(map[Offset]fate)
+	all = make(map[event.Offset]fate)
 	for _, e := range events {
 		records += int64(e.Ack.Records)
-		here := make(map[Offset]fate)
+		here := make(map[event.Offset]fate)
 		for _, r := range e.Ack.Asked {
 			for o := r.First; o <= r.Last && !r.Superseded; o++ {
 				f := fate{asked: r.Type}
@@ -146,7 +147,7 @@ func TestEditsCover(t *testing.T) {
 		lines, events := audit(t, o)
 		got, records := fatesOf(t, events)
 
-		want, superseded := make(map[Offset]fate), 0
+		want, superseded := make(map[event.Offset]fate), 0
 		for _, p := range o.Decision.Partitions[0].Pieces {
 			f := fate{TypeName(p.Asked), TypeName(p.Forwarded), ""}
 			if p.Withheld {
@@ -156,7 +157,7 @@ func TestEditsCover(t *testing.T) {
 				f.by = p.Policy + short(p.Reason)
 			}
 			for o := p.First; o <= p.Last; o++ {
-				want[Offset(o)] = f
+				want[event.Offset(o)] = f
 			}
 		}
 
@@ -198,7 +199,7 @@ func TestEditsCover(t *testing.T) {
 }
 
 // numbered checks the parts of each event, and returns the ids.
-func numbered(t testing.TB, events []*Event) (ids []string) {
+func numbered(t testing.TB, events []*event.Event) (ids []string) {
 	t.Helper()
 	for i, e := range events {
 		if i == 0 || e.ID != events[i-1].ID {
@@ -239,7 +240,7 @@ func TestEditedEventsLost(t *testing.T) {
 	stop(t, a)
 	gaps := uint64(0)
 	for _, l := range v.lines() {
-		e, err := ParseLine([]byte(l))
+		e, err := event.Parse([]byte(l))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -299,7 +300,7 @@ func TestLongTexts(t *testing.T) {
 			}
 
 			_, events := audit(t, o)
-			records := Offset(0)
+			records := event.Offset(0)
 			for _, e := range events {
 				records += e.Ack.Records
 			}

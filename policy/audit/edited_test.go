@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
 	"github.com/ackproxy/ackproxy/policy/audit/internal/tally"
 )
 
@@ -296,7 +297,7 @@ func TestWithheldRepeated(t *testing.T) {
 
 	for i, want := range []struct {
 		superseded bool
-		records    Offset
+		records    event.Offset
 		anomalies  int
 	}{{true, 15, 1}, {true, 13, 1}, {false, 2, 0}} {
 		e := events[i]

@@ -77,7 +77,7 @@ func TestSettledRecordInALargeRequest(t *testing.T) {
 	decided(o, withheldPiece(10, 10, policy.Accept, 0, "rules", ""), piece(11, 19, policy.Accept))
 
 	lines, events := audit(t, o)
-	if slices.ContainsFunc(events, func(e *Event) bool { return e.Type == event.TypeSummary }) {
+	if slices.ContainsFunc(events, func(e *event.Event) bool { return e.Type == event.TypeSummary }) {
 		t.Errorf("got a summary, want only exact lines: %s", lines[len(lines)-1])
 	}
 	if !strings.Contains(strings.Join(lines, ""), event.ReasonAlreadySettled) {

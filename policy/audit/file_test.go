@@ -16,6 +16,8 @@ import (
 
 	"github.com/gofrs/flock"
 	"github.com/klauspost/compress/zstd"
+
+	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
 // allLines returns the lines of a file and its rotated ones.
@@ -171,7 +173,7 @@ func TestPreviousInANewFile(t *testing.T) {
 	stop(t, first)
 	os.Rename(path, path+".1")
 	stop(t, opened(t, cfg))
-	if p := accountOf(t, "", fileLines(t, path)).events[0].Control.Previous[0]; p.Ended != Unknown ||
+	if p := accountOf(t, "", fileLines(t, path)).events[0].Control.Previous[0]; p.Ended != event.Unknown ||
 		p.Stream != first.streamID || p.Seq != 2 {
 		t.Errorf("previous run: got %+v, want the first run up to line 2, with an unknown end", p)
 	}
@@ -191,7 +193,7 @@ func TestPreviousInASharedFile(t *testing.T) {
 
 	var said reports
 	stop(t, opened(t, Config{Sinks: []Sink{{Type: File, Path: path}}, OnError: said.add}))
-	if p := accountOf(t, "", fileLines(t, path)[1:]).events[0].Control.Previous[0]; p.Ended != Unknown ||
+	if p := accountOf(t, "", fileLines(t, path)[1:]).events[0].Control.Previous[0]; p.Ended != event.Unknown ||
 		!strings.Contains(said.String(), "another process") {
 		t.Errorf("got previous run %+v and reports %s, want an unknown end and a report of another process", p, &said)
 	}
@@ -218,7 +220,7 @@ func TestBacklogResumesInTheFile(t *testing.T) {
 	if len(want) != 12 || len(got) != 14 || !slices.Equal(got[:12], want) {
 		t.Fatalf("got\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
 	}
-	if p := accountOf(t, "", got).events[12].Control.Previous[0]; p.Ended != Stopped || p.Seq != 12 || p.Torn {
+	if p := accountOf(t, "", got).events[12].Control.Previous[0]; p.Ended != event.Stopped || p.Seq != 12 || p.Torn {
 		t.Errorf("previous run: got %+v, want stopped at line 12 and not torn", p)
 	}
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/codec"
 	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
 	"github.com/ackproxy/ackproxy/policy/audit/internal/tally"
 )
 
@@ -182,7 +183,7 @@ func TestFloodLosesOwnEvents(t *testing.T) {
 	stop(t, a)
 	acks, gaps := 0, 0
 	for _, l := range v.lines() {
-		e, err := ParseLine([]byte(l))
+		e, err := event.Parse([]byte(l))
 		if err != nil {
 			t.Fatal(err)
 		}

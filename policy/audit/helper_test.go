@@ -18,6 +18,7 @@ import (
 	"github.com/ackproxy/ackproxy/codec"
 	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
 	"github.com/ackproxy/ackproxy/policy/audit/internal/line"
 	"github.com/ackproxy/ackproxy/policy/audit/internal/record"
 	"github.com/ackproxy/ackproxy/policy/audit/internal/tally"
@@ -264,7 +265,7 @@ func settle(t testing.TB, a *Auditor) {
 }
 
 // audit passes outcomes to a new auditor, and returns the lines between start and stop.
-func audit(t testing.TB, outcomes ...*policy.Outcome) (lines []string, events []*Event) {
+func audit(t testing.TB, outcomes ...*policy.Outcome) (lines []string, events []*event.Event) {
 	t.Helper()
 	var out buffer
 	a := start(t, Config{Sinks: []Sink{{Type: Writer, W: &out}}})
@@ -275,7 +276,7 @@ func audit(t testing.TB, outcomes ...*policy.Outcome) (lines []string, events []
 	stop(t, a)
 	all := out.lines()
 	for i, l := range all {
-		e, err := ParseLine([]byte(l))
+		e, err := event.Parse([]byte(l))
 		if err != nil {
 			t.Fatalf("cannot parse line %d: %v\n%s", i, err, l)
 		}
@@ -368,19 +369,19 @@ func (r *reports) wait(t testing.TB, text string) {
 
 // account is what the lines of one sink say about acknowledgements.
 type account struct {
-	events  []*Event
+	events  []*event.Event
 	acks    int
 	byConn  map[string]int
-	offsets map[Offset]int // how many lines have each as their first
-	lost    int            // acknowledgements in the gaps that concern the sink
-	gaps    []*Control
+	offsets map[event.Offset]int // how many lines have each as their first
+	lost    int                  // acknowledgements in the gaps that concern the sink
+	gaps    []*event.Control
 }
 
 func accountOf(t testing.TB, sink string, lines []string) account {
 	t.Helper()
-	a := account{byConn: map[string]int{}, offsets: map[Offset]int{}}
+	a := account{byConn: map[string]int{}, offsets: map[event.Offset]int{}}
 	for _, l := range lines {
-		e, err := ParseLine([]byte(l))
+		e, err := event.Parse([]byte(l))
 		if err != nil {
 			t.Fatalf("cannot parse the line: %v\n%s", err, l)
 		}

@@ -15,6 +15,7 @@ import (
 	"github.com/ackproxy/ackproxy/codec"
 	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
 func opened(t testing.TB, cfg Config) *Auditor {
@@ -53,13 +54,13 @@ func crashed(t *testing.T, dir string) string {
 }
 
 // recovered returns the events that a start in a state directory recovers.
-func recovered(t *testing.T, dir string) (events []*Event) {
+func recovered(t *testing.T, dir string) (events []*event.Event) {
 	t.Helper()
 	var out buffer
 	stop(t, opened(t, Config{StateDir: dir, Sinks: []Sink{{Type: Writer, W: &out}}}))
 
 	for i, line := range out.lines() {
-		e, err := ParseLine([]byte(line))
+		e, err := event.Parse([]byte(line))
 		if err != nil || e.Stream.Seq != uint64(i+1) || len(line) >= maxLine {
 			t.Fatalf("line %d is invalid, misnumbered or too long: %v: %s", i+1, err, line)
 		}
@@ -85,7 +86,7 @@ func TestOpenIntentsBecomeLines(t *testing.T) {
 
 	dir = crashed(t, dir)
 
-	records := map[int32]Offset{}
+	records := map[int32]event.Offset{}
 	for _, e := range recovered(t, dir) {
 		records[e.Target.Partition] += e.Ack.Records
 		if e.Verdict.State != "unknown" || e.Verdict.Reason != "proxy_killed" || e.RecoveredFrom != a.streamID ||

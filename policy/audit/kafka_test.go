@@ -19,6 +19,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/internal/testkit/testenv"
 	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
 // fakeCluster returns a sink for a broker in this process. While down is set, the broker closes every connection.
@@ -55,7 +56,7 @@ func stored(t *testing.T, s Sink, a *Auditor) (lines []string) {
 	seen := map[string]bool{}
 	for ctx.Err() == nil {
 		for r := range client.PollFetches(ctx).RecordsAll() {
-			e, err := ParseLine(r.Value)
+			e, err := event.Parse(r.Value)
 			if err != nil || e.Control == nil && string(r.Key) != "EREREREREREREREREREREQ/0" {
 				t.Fatalf("parse error %v for %s with key %s; want a valid event keyed by topic id and partition",
 					err, r.Value, r.Key)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
 // delivery returns a delivery to the member in share.
@@ -24,7 +25,7 @@ func delivery(all ...policy.Acquisition) policy.Delivery {
 }
 
 // logged returns what an auditor writes when tell is called with it.
-func logged(t *testing.T, cfg Config, tell func(*Auditor)) (lines []string, events []*Event) {
+func logged(t *testing.T, cfg Config, tell func(*Auditor)) (lines []string, events []*event.Event) {
 	t.Helper()
 	var out buffer
 	cfg.Sinks = []Sink{{Type: Writer, W: &out}}
@@ -35,7 +36,7 @@ func logged(t *testing.T, cfg Config, tell func(*Auditor)) (lines []string, even
 	lines = out.lines()
 	lines = lines[1 : len(lines)-1]
 	for _, l := range lines {
-		e, err := ParseLine([]byte(l))
+		e, err := event.Parse([]byte(l))
 		if err != nil {
 			t.Fatalf("cannot parse the line: %v\n%s", err, l)
 		}
@@ -49,7 +50,7 @@ func logged(t *testing.T, cfg Config, tell func(*Auditor)) (lines []string, even
 }
 
 // told returns an event about leases in a short form.
-func told(e *Event) string {
+func told(e *event.Event) string {
 	s := fmt.Sprint(e.Type, " ", e.Lease.Reason)
 	for _, d := range e.Lease.Ranges {
 		s += fmt.Sprintf(" %d-%d#%d", d.First, d.Last, d.Count)
@@ -197,7 +198,7 @@ func TestManyLeases(t *testing.T) {
 		a.Lapsed(&policy.Lapse{Delivery: d})
 	})
 
-	records := map[string]Offset{}
+	records := map[string]event.Offset{}
 	for i, e := range events {
 		records[e.Type] += e.Lease.Records
 		if len(lines[i]) >= maxLine {
@@ -236,7 +237,7 @@ func TestLeasesAreFair(t *testing.T) {
 
 	written, lost := map[string]uint64{}, uint64(0)
 	for _, l := range v.lines() {
-		e, err := ParseLine([]byte(l))
+		e, err := event.Parse([]byte(l))
 		if err != nil {
 			t.Fatal(err)
 		}

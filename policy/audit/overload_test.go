@@ -11,6 +11,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/codec"
 	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
 const stallGroup = "stalls-the-sequencer"
@@ -115,7 +116,7 @@ func count(t *testing.T, lines []string) (acks, bad uint64, lost map[string]uint
 	t.Helper()
 	lost = make(map[string]uint64)
 	for i, l := range lines {
-		e, err := ParseLine([]byte(l))
+		e, err := event.Parse([]byte(l))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -171,7 +172,7 @@ func TestGapInPlace(t *testing.T) {
 			len(lines), kept, strings.Join(lines, "\n"))
 	}
 
-	e, err := ParseLine([]byte(lines[2+kept]))
+	e, err := event.Parse([]byte(lines[2+kept]))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -15,10 +15,10 @@ const tailSize = 2 * line.MaxLine
 
 // parseAndTrackLastLine parses the last complete line of a text, and records its sequence number. It returns nil if
 // that line is no audit event.
-func (o *sinkOutput) parseAndTrackLastLine(text []byte) *Event {
+func (o *sinkOutput) parseAndTrackLastLine(text []byte) *event.Event {
 	whole := text[:max(bytes.LastIndexByte(text, '\n'), 0)]
 	last := whole[bytes.LastIndexByte(whole, '\n')+1:]
-	e, err := ParseLine(envelope.Original(last)) // the previous run may have had either format
+	e, err := event.Parse(envelope.Original(last)) // the previous run may have had either format
 	if err != nil || e.Stream.ID == "" {
 		return nil
 	}
@@ -45,7 +45,7 @@ func (o *sinkOutput) resumeFileAfterPreviousRun(s *journalStorage) {
 		}
 	}
 
-	o.previous = Previous{Sink: o.config.Name, Ended: Unknown, Torn: o.file.Torn()}
+	o.previous = event.Previous{Sink: o.config.Name, Ended: event.Unknown, Torn: o.file.Torn()}
 	rotated := last == nil && tail != nil && len(tail) == 0
 	if rotated || (last != nil && s.previousRunWroteAfter(last)) {
 		// Without this link, the lines of the run before could be gone without a trace.
@@ -62,16 +62,16 @@ func (o *sinkOutput) resumeFileAfterPreviousRun(s *journalStorage) {
 
 	o.previous.Stream = last.Stream.ID
 	o.previous.Seq = last.Stream.Seq
-	o.previous.Ended = CutOff
+	o.previous.Ended = event.CutOff
 	if !o.previous.Torn && last.Control != nil && last.Control.Kind == event.KindStop {
-		o.previous.Ended = Stopped
+		o.previous.Ended = event.Stopped
 	}
 }
 
 // previousRunWroteAfter reports whether the run before has written lines that should follow the last one of a file.
 // Then the file is an older copy, or that run has written elsewhere, as below the mount point of a volume that was
 // missing.
-func (s *journalStorage) previousRunWroteAfter(last *Event) bool {
+func (s *journalStorage) previousRunWroteAfter(last *event.Event) bool {
 	run := &s.previous
 	switch {
 	case run.Stored.IsZero():
@@ -86,12 +86,12 @@ func (s *journalStorage) previousRunWroteAfter(last *Event) bool {
 
 // describePreviousRun says how the previous run has ended according to the head file, for a sink that cannot be read
 // back.
-func describePreviousRun(name string, run *journal.Run) Previous {
+func describePreviousRun(name string, run *journal.Run) event.Previous {
 	switch {
 	case run.Stream == "":
-		return Previous{Sink: name, Ended: Unknown}
+		return event.Previous{Sink: name, Ended: event.Unknown}
 	case run.Stopped:
-		return Previous{Sink: name, Ended: Stopped, Stream: run.Stream, Seq: run.Last()}
+		return event.Previous{Sink: name, Ended: event.Stopped, Stream: run.Stream, Seq: run.Last()}
 	}
-	return Previous{Sink: name, Ended: CutOff, Stream: run.Stream, Seq: run.Last()}
+	return event.Previous{Sink: name, Ended: event.CutOff, Stream: run.Stream, Seq: run.Last()}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/ackproxy/ackproxy/internal/testkit"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
 // TestPrevious: the start event says how the earlier log in the file has ended, and which line was its last complete
@@ -37,22 +38,22 @@ func TestPrevious(t *testing.T) {
 	const id = "orders-7d9f/01020304"
 	for name, c := range map[string]struct {
 		log  string
-		want Previous
+		want event.Previous
 	}{
-		"ended":  {whole, Previous{Ended: Stopped, Stream: id, Seq: 102}},
-		"killed": {strings.Join(lines[:50], ""), Previous{Ended: CutOff, Stream: id, Seq: 50}},
-		"killed in a line": {strings.Join(lines[:50], "") + lines[50][:300], Previous{
-			Ended:  CutOff,
+		"ended":  {whole, event.Previous{Ended: event.Stopped, Stream: id, Seq: 102}},
+		"killed": {strings.Join(lines[:50], ""), event.Previous{Ended: event.CutOff, Stream: id, Seq: 50}},
+		"killed in a line": {strings.Join(lines[:50], "") + lines[50][:300], event.Previous{
+			Ended:  event.CutOff,
 			Stream: id,
 			Seq:    50,
 			Torn:   true,
 		}},
-		"behind the end":    {whole + lines[50][:300], Previous{Ended: CutOff, Stream: id, Seq: 102, Torn: true}},
-		"empty":             {"", Previous{Ended: Unknown}},
-		"only a part":       {lines[50][:300], Previous{Ended: Unknown, Torn: true}},
-		"something else":    {"hello\n", Previous{Ended: Unknown}},
-		"no line in 16 KiB": {whole + strings.Repeat("x", 2*maxLine), Previous{Ended: Unknown, Torn: true}},
-		"other JSON":        {"{}\n", Previous{Ended: Unknown}},
+		"behind the end":    {whole + lines[50][:300], event.Previous{Ended: event.CutOff, Stream: id, Seq: 102, Torn: true}},
+		"empty":             {"", event.Previous{Ended: event.Unknown}},
+		"only a part":       {lines[50][:300], event.Previous{Ended: event.Unknown, Torn: true}},
+		"something else":    {"hello\n", event.Previous{Ended: event.Unknown}},
+		"no line in 16 KiB": {whole + strings.Repeat("x", 2*maxLine), event.Previous{Ended: event.Unknown, Torn: true}},
+		"other JSON":        {"{}\n", event.Previous{Ended: event.Unknown}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			path := filepath.Join(t.TempDir(), "audit.log")
@@ -62,7 +63,7 @@ func TestPrevious(t *testing.T) {
 
 			var other buffer
 			stop(t, start(t, Config{Sinks: []Sink{{Type: File, Path: path}, {Type: Writer, W: &other}}}))
-			e, err := ParseLine([]byte(other.lines()[0]))
+			e, err := event.Parse([]byte(other.lines()[0]))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -138,12 +139,12 @@ func TestPreviousOnStdout(t *testing.T) {
 	linesOfFirst := len(out.lines())
 	stop(t, opened(t, cfg))
 
-	e, err := ParseLine([]byte(out.lines()[linesOfFirst]))
+	e, err := event.Parse([]byte(out.lines()[linesOfFirst]))
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	want := Previous{Sink: Stdout, Ended: Stopped, Stream: first.streamID, Seq: uint64(linesOfFirst)}
+	want := event.Previous{Sink: Stdout, Ended: event.Stopped, Stream: first.streamID, Seq: uint64(linesOfFirst)}
 	if got := e.Control.Previous; len(got) != 1 || got[0] != want {
 		t.Errorf("previous run: got %+v, want %+v", got, want)
 	}

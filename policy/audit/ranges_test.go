@@ -13,6 +13,7 @@ import (
 	"github.com/ackproxy/ackproxy/codec"
 	"github.com/ackproxy/ackproxy/internal/testkit/testenv"
 	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
 // TestRanges lists how batches are shown.
@@ -121,7 +122,7 @@ func randomBatches(rnd *rand.Rand, n int) (batches []codec.AckBatch) {
 	return batches
 }
 
-func unfold(asked []Range) (offsets []string) {
+func unfold(asked []event.Range) (offsets []string) {
 	for _, r := range asked {
 		for o := r.First; o <= r.Last; o++ {
 			offsets = append(offsets, fmt.Sprint(int64(o), r.Type))
@@ -178,7 +179,7 @@ func TestMostTypes(t *testing.T) {
 	good := answered(share(t, orders(4, batch(0, n-1, types...))), row(ordersID, 4, 0))
 	bad := answered(share(t, orders(4, batch(0, n, types...))), row(ordersID, 4, 42))
 	_, events := audit(t, good, bad)
-	sum := Offset(0)
+	sum := event.Offset(0)
 	for _, e := range events[:len(events)-1] {
 		sum += e.Ack.Records
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/internal/testkit/testenv"
 	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
 // A backlog holds many times its size, across a kill, and leaves nothing behind.
@@ -97,7 +98,7 @@ func TestMaxTotal(t *testing.T) {
 		}
 		if !keepsAll {
 			kept := accountOf(t, "", fileLines(t, files...)).offsets
-			if kept[n-1] == 0 || kept[Offset(n-len(kept))] == 0 {
+			if kept[n-1] == 0 || kept[event.Offset(n-len(kept))] == 0 {
 				t.Error("other files than the oldest were removed")
 			}
 		}
@@ -179,7 +180,7 @@ func TestRateOfAFlood(t *testing.T) {
 			for _, l := range lines {
 				if strings.Contains(l, `"connection":"flood-`) {
 					written++
-				} else if e, _ := ParseLine([]byte(l)); e.Control != nil && e.Control.Kind == "suppressed" {
+				} else if e, _ := event.Parse([]byte(l)); e.Control != nil && e.Control.Kind == "suppressed" {
 					counted += e.Control.LostEvents()
 				}
 			}

@@ -9,32 +9,6 @@ import (
 	"github.com/ackproxy/ackproxy/policy/audit/internal/line"
 )
 
-// The types of a parsed line. Package event describes them.
-type (
-	Event     = event.Event
-	Actor     = event.Actor
-	Target    = event.Target
-	Request   = event.Request
-	Ack       = event.Ack
-	Lease     = event.Lease
-	Delivery  = event.Delivery
-	Forwarded = event.Forwarded
-	Action    = event.Action
-	EditRange = event.EditRange
-	Range     = event.Range
-	Verdict   = event.Verdict
-	Control   = event.Control
-	Offset    = event.Offset
-	Previous  = event.Previous
-)
-
-// Possible ends of an earlier log.
-const (
-	Stopped = event.Stopped
-	CutOff  = event.CutOff
-	Unknown = event.Unknown
-)
-
 // Reader reads a log, event by event.
 type Reader struct{ r *bufio.Reader }
 
@@ -43,7 +17,7 @@ func NewReader(r io.Reader) *Reader { return &Reader{bufio.NewReaderSize(r, 2*li
 
 // Next returns the next event. At the end it returns io.EOF. If the log ends within a line, as in a file that is still
 // being written, it returns io.ErrUnexpectedEOF.
-func (r *Reader) Next() (*Event, error) {
+func (r *Reader) Next() (*event.Event, error) {
 	line, err := r.r.ReadBytes('\n')
 	switch {
 	case err == io.EOF && len(line) > 0:
@@ -51,11 +25,8 @@ func (r *Reader) Next() (*Event, error) {
 	case err != nil:
 		return nil, err
 	}
-	return ParseLine(line)
+	return event.Parse(line)
 }
-
-// ParseLine parses one line of the log, with or without the line end.
-func ParseLine(line []byte) (*Event, error) { return event.Parse(line) }
 
 // ErrorName returns Kafka's name for an error code, such as "NONE" for 0. It returns "" for a code that this release
 // does not know.

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
 // TestReader parses the golden lines.
@@ -78,7 +79,7 @@ func TestReaderEdits(t *testing.T) {
 	o.Decision.Trail = failing(policy.FailForward)
 	o.Decision.Replies = []policy.ReplyEdit{{TopLevel: true, ErrorCode: 41}}
 	_, events := audit(t, o, four(t, 0))
-	common := []Action{
+	common := []event.Action{
 		{Action: "answer", Scope: "request", ErrorCode: 41, ErrorName: "NOT_CONTROLLER"},
 		{Action: "delay", ReplyMs: 1.5},
 		{Action: "close", At: "replied"},
@@ -91,30 +92,30 @@ func TestReaderEdits(t *testing.T) {
 		},
 	}
 
-	change := Action{
+	change := event.Action{
 		Name:   "retry",
 		Action: "change",
-		Ranges: []EditRange{{First: 20, Last: 22, From: "reject", To: "release"}},
+		Ranges: []event.EditRange{{First: 20, Last: 22, From: "reject", To: "release"}},
 		Reason: "not poison",
 	}
 
-	withhold := Action{
+	withhold := event.Action{
 		Name:   "dlq",
 		Action: "withhold",
-		Ranges: []EditRange{{First: 23, Last: 24, From: "reject", To: ""}},
+		Ranges: []event.EditRange{{First: 23, Last: 24, From: "reject", To: ""}},
 		Reason: "the dead letter is not durable",
 	}
 
 	for i, want := range []struct {
-		forwarded Forwarded
-		policy    []Action
+		forwarded event.Forwarded
+		policy    []event.Action
 	}{
 		{
-			Forwarded{Ranges: []Range{{First: 10, Last: 19, Type: "accept"}, {First: 20, Last: 22, Type: "release"}}},
-			append([]Action{change}, common...),
+			event.Forwarded{Ranges: []event.Range{{First: 10, Last: 19, Type: "accept"}, {First: 20, Last: 22, Type: "release"}}},
+			append([]event.Action{change}, common...),
 		},
-		{Forwarded{Ranges: []Range{}}, append([]Action{withhold}, common...)},
-		{Forwarded{Same: true}, nil},
+		{event.Forwarded{Ranges: []event.Range{}}, append([]event.Action{withhold}, common...)},
+		{event.Forwarded{Same: true}, nil},
 	} {
 		if e := events[i]; !reflect.DeepEqual(e.Ack.Forwarded, want.forwarded) ||
 			!reflect.DeepEqual(e.Policy, want.policy) {
@@ -122,7 +123,7 @@ func TestReaderEdits(t *testing.T) {
 		}
 	}
 
-	if _, err := ParseLine([]byte(`{"ack":{"forwarded":"other"}}`)); err == nil ||
+	if _, err := event.Parse([]byte(`{"ack":{"forwarded":"other"}}`)); err == nil ||
 		!strings.Contains(err.Error(), "forwarded") {
 		t.Errorf("ParseLine: got %v, want an error about forwarded", err)
 	}

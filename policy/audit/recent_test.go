@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
 // follow reads until the end of the log. It returns the numbers of the lines, and how many were missed.
@@ -15,7 +16,7 @@ func follow(t *testing.T, f *Follower) (seqs []uint64, missed uint64) {
 		lines, n, more := f.Next()
 		missed += n
 		for line := range bytes.Lines(lines) {
-			e, err := ParseLine(line)
+			e, err := event.Parse(line)
 			if err != nil {
 				t.Fatalf("cannot parse the line: %v\n%s", err, line)
 			}

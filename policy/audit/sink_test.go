@@ -17,6 +17,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
 func TestParseSink(t *testing.T) {
@@ -226,7 +227,7 @@ func TestReopen(t *testing.T) {
 		}
 
 		for i, l := range lines {
-			e, err := ParseLine([]byte(strings.TrimSuffix(l, "\n")))
+			e, err := event.Parse([]byte(strings.TrimSuffix(l, "\n")))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -288,7 +289,7 @@ func TestTornFile(t *testing.T) {
 
 		var got []string
 		for _, l := range strings.Split(strings.TrimSuffix(string(b), "\n"), "\n") {
-			e, err := ParseLine([]byte(l))
+			e, err := event.Parse([]byte(l))
 			switch {
 			case err != nil:
 				got = append(got, l)
@@ -344,7 +345,7 @@ func TestDiskFull(t *testing.T) {
 
 	next, acks, gaps, lost := uint64(1), uint64(0), 0, uint64(0)
 	for _, l := range d.lines() {
-		e, err := ParseLine([]byte(l))
+		e, err := event.Parse([]byte(l))
 		if err != nil {
 			t.Fatalf("a torn line: %v", err)
 		}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/codec"
 	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
 // lateName is an auditor that does not know the name of otherID yet. Its clock stands still.
@@ -63,7 +64,7 @@ func (l *lateName) want(t *testing.T, want ...string) {
 	l.out.wait(t, 1+len(want))
 	var got []string
 	for _, text := range l.out.lines()[1:] {
-		e, err := ParseLine([]byte(text))
+		e, err := event.Parse([]byte(text))
 		if err != nil {
 			t.Fatal(err)
 		}

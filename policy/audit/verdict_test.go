@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
 // TestVerdicts lists how the broker's responses are interpreted.
@@ -179,7 +180,7 @@ func TestRepeatedPartition(t *testing.T) {
 		name    string
 		entries []part
 		anomaly string
-		records Offset
+		records event.Offset
 	}{
 		{"the same again", []part{orders(4, batch(0, 4, 1)), orders(4, batch(0, 4, 1))}, "duplicate_ack", 5},
 		{"another type", []part{orders(4, batch(0, 4, 1)), orders(4, batch(0, 4, 3))}, "conflicting_acks", 5},

@@ -258,9 +258,6 @@ func (w *writeJob) newLetter(p *policy.Partition, it *deadLetterItem) *letter.Le
 		deadLetter.Message = letter.MessageAtLimit
 		deadLetter.LimitUnknown = !w.group.LimitIsKnown && int(it.deliveryCount) >= w.group.Limit
 	}
-	if clientType, ok := w.clientAckType(p, it.offset); ok && clientType != it.ackType {
-		deadLetter.Reason = letter.ByPolicy
-	}
 
 	at := sort.Search(len(p.Changed), func(i int) bool { return p.Changed[i].Last >= it.offset })
 	if at < len(p.Changed) && p.Changed[at].First <= it.offset {
@@ -270,28 +267,6 @@ func (w *writeJob) newLetter(p *policy.Partition, it *deadLetterItem) *letter.Le
 			change.Policy, maxReasonBytes, cmp.Or(change.Reason, "it gave no reason"))
 	}
 	return deadLetter
-}
-
-// clientAckType returns the acknowledgement type that the client sent, before other policies changed it. Only a plugin
-// needs that, whose proxy may be too old to fill in Partition.Changed.
-func (w *writeJob) clientAckType(p *policy.Partition, offset int64) (int8, bool) {
-	if w.policy.deps.Deliveries {
-		return 0, false
-	}
-	if w.originalAcks == nil {
-		w.originalAcks = make(map[policy.PartitionID][]policy.Piece)
-		acks, _ := policy.Asked(w.request) // if this fails, the chain does not call this policy
-		for i := range acks {
-			w.originalAcks[policy.PartitionID{Topic: acks[i].TopicID, Index: acks[i].Index}] = acks[i].Pieces
-		}
-	}
-
-	pieces := w.originalAcks[policy.PartitionID{Topic: p.TopicID, Index: p.Index}]
-	at := sort.Search(len(pieces), func(j int) bool { return pieces[j].Last >= offset })
-	if at == len(pieces) || pieces[at].First > offset {
-		return 0, false
-	}
-	return pieces[at].Asked, true
 }
 
 // transactions have no dead letters

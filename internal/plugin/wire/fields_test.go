@@ -13,8 +13,7 @@ import (
 )
 
 const (
-	fromFrame  = "it is decoded from Frame, which is no request here"
-	deprecated = "the chain turns it into Held and Records"
+	fromFrame = "it is decoded from Frame, which is no request here"
 )
 
 // waitingPolicy keeps the copy that the chain makes with cloneRequest.
@@ -47,7 +46,6 @@ func TestEveryField(t *testing.T) {
 			"ProducerID":      fromFrame,
 			"ProducerEpoch":   fromFrame,
 			"Records":         "the SDK fetches records on demand",
-			"Deliveries":      deprecated,
 		})
 	})
 
@@ -69,7 +67,6 @@ func TestEveryField(t *testing.T) {
 			"Request.Held.Settled":      "the decision has the acknowledged offsets among these, as withheld pieces",
 			"Request.Partitions":        "only Decide has it",
 			"Request.Records":           "only Decide has it",
-			"Request.Deliveries":        deprecated,
 			"Decision.Refused":          "only a GroupRequest has it, which plugins do not see",
 			"Decision.DeadLetters.Lost": "only a DeadLetterReport has it",
 			"Decision.Interrupt":        delayIsOver,
@@ -111,7 +108,6 @@ func TestEveryField(t *testing.T) {
 		waiting.request.Partitions = nil
 		fieldtest.Compare(t, waiting.request, want, map[string]string{
 			"Partitions": "the chain builds it for each policy",
-			"Deliveries": deprecated,
 		})
 	})
 }

@@ -12,7 +12,7 @@ import grpc
 from . import policy_pb2 as pb
 from ._decisions import Decisions
 from ._hooks import call, refuse_generators
-from ._log import log_warning, warn
+from ._log import warn
 from ._policy import Config, Factory, Observer, Plugin, Policy, assume_missing_limit, check_traits, traits_of
 
 
@@ -70,8 +70,6 @@ class PolicyService:
         self._description.observes_deliveries = traits.deliveries
         self._description.observes_lapses = traits.lapses
         self._description.needs_records = traits.records
-        if (traits.deliveries or traits.lapses) and not request.offers_deliveries:
-            log_warning("this ackproxy sends no deliveries or lapses to plugins: upgrade it")
         return self._description
 
     def _decide(self, messages: Iterator[pb.DecideRequest], _: grpc.ServicerContext) -> Iterator[pb.DecideResponse]:

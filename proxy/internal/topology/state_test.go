@@ -10,14 +10,16 @@ import (
 	"testing"
 
 	"github.com/rs/zerolog"
+
+	"github.com/ackproxy/ackproxy/internal/util/files"
 )
 
 // A full disk does not prevent a start. The proxy keeps the nodes that it knows.
 func TestStateDiskFull(t *testing.T) {
-	createTemp = func(dir, _ string) (*os.File, error) {
-		return nil, &os.PathError{Op: "open", Path: dir, Err: syscall.ENOSPC}
+	replaceFile = func(path string, _ []byte) error {
+		return &os.PathError{Op: "open", Path: path, Err: syscall.ENOSPC}
 	}
-	defer func() { createTemp = os.CreateTemp }()
+	defer func() { replaceFile = files.Replace }()
 
 	dir, log := t.TempDir(), new(logBuffer)
 	known := `{"version":1,"nodes":{"7":"kafka-7.example:9092"}}`
@@ -127,13 +129,13 @@ func TestStateDiskHangs(t *testing.T) {
 	}
 
 	written := make(chan struct{})
-	var files atomic.Int64
-	createTemp = func(dir, pattern string) (*os.File, error) {
-		files.Add(1)
+	var writes atomic.Int64
+	replaceFile = func(path string, content []byte) error {
+		writes.Add(1)
 		<-written
-		return os.CreateTemp(dir, pattern)
+		return files.Replace(path, content)
 	}
-	defer func() { createTemp = os.CreateTemp }()
+	defer func() { replaceFile = files.Replace }()
 
 	for id := range int32(brokers) {
 		if _, _, ok := s.learnAndMapAddress(id, fmt.Sprint("kafka-", id, ".example"), 9092); !ok {
@@ -144,7 +146,7 @@ func TestStateDiskHangs(t *testing.T) {
 	close(written)
 	s.stop()
 	text, err := os.ReadFile(s.nodes.file)
-	if err != nil || strings.Count(string(text), ".example:9092") != brokers || files.Load() > 3 {
-		t.Errorf("got state %q and error %v after %d writes, want all brokers after at most 3", text, err, files.Load())
+	if err != nil || strings.Count(string(text), ".example:9092") != brokers || writes.Load() > 3 {
+		t.Errorf("got state %q and error %v after %d writes, want all brokers after at most 3", text, err, writes.Load())
 	}
 }

@@ -34,7 +34,6 @@ func TestEveryField(t *testing.T) {
 		"Request.DeliveryLimit.Source":    lookedUp,
 		"Request.Partitions":              onlyInDecide,
 		"Request.Records":                 onlyInDecide,
-		"Request.Deliveries":              onlyInDecide,
 		"Decision.Partitions.Topic":       lookedUp,
 		"Decision.Partitions.Malformed":   "the record has the acknowledgements as the client sent them",
 		"Decision.CloseAfter":             inNoEvent,

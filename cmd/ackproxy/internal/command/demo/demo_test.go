@@ -12,7 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/ackproxy/ackproxy/policy/audit"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
 func perform(t *testing.T, o Options) Result {
@@ -88,7 +88,7 @@ type faulty struct {
 func (f *faulty) Write(lines []byte) (int, error) {
 	for line := range bytes.Lines(lines) {
 		out := [][]byte{line}
-		if e, err := audit.ParseLine(line); err == nil && e.Type == "share.ack" && f.records == 0 &&
+		if e, err := event.Parse(line); err == nil && e.Type == "share.ack" && f.records == 0 &&
 			bytes.Contains(line, []byte(`"state":"accepted"`)) {
 			f.records = int64(e.Ack.Records)
 			out = f.change(line)

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/clitest"
-	"github.com/ackproxy/ackproxy/policy/audit"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
 // Nobody reads standard output until the proxy has ended. The next start writes the rest, from the next whole line on.
@@ -38,7 +38,7 @@ func TestStalledStandardOutput(t *testing.T) {
 			rest, _ := io.ReadAll(p.Out)
 			groups, lines := map[string]bool{}, 0
 			for line := range bytes.Lines(append(first, rest...)) {
-				e, err := audit.ParseLine(line)
+				e, err := event.Parse(line)
 				if err != nil {
 					t.Fatalf("parsing an audit event: %v: %s", err, line)
 				}
