@@ -18,7 +18,7 @@ type Interceptor interface {
 	// Intercepts reports whether it wants requests with this API key. They are then buffered.
 	Intercepts(key int16) bool
 	// Intercept says what happens to r. r.Frame has only the header. r.GroupID is the share group that last fetched
-	// or acknowledged over the connection, and r.Records implements Leases.
+	// or acknowledged over the connection, and r.Leases has what is held over it.
 	Intercept(r *Request, targets []Target) Interception
 }
 

@@ -14,7 +14,6 @@ import (
 
 	"github.com/ackproxy/ackproxy/codec"
 	"github.com/ackproxy/ackproxy/internal/testkit"
-	"github.com/ackproxy/ackproxy/internal/wiring"
 	"github.com/ackproxy/ackproxy/policy"
 )
 
@@ -426,7 +425,7 @@ func (*givenBackWatcher) Traits() policy.Traits { return policy.Traits{Records: 
 
 func (w *givenBackWatcher) Decide(_ context.Context, r *policy.Request) (policy.Verdict, error) {
 	for _, p := range r.Partitions {
-		left := r.Records.(wiring.SessionTracker).LeftSession(policy.PartitionID{Topic: p.TopicID, Index: p.Index})
+		left := r.Leases.LeftSession(policy.PartitionID{Topic: p.TopicID, Index: p.Index})
 		w.Store(left.After(p.Acquired[0].Acquired))
 	}
 	return policy.Verdict{}, nil

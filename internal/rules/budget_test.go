@@ -127,7 +127,8 @@ func (q *queue) acknowledge(done, held holder) {
 		GroupID:      []byte("billing"),
 		SessionEpoch: 1,
 		Held:         []policy.Held{{Partition: q.partition, Acquired: done}},
-		Records:      heldIn{held, q.partition},
+		Records:      held,
+		Leases:       heldIn{held, q.partition},
 		Received:     time.Now(),
 	}
 

@@ -97,6 +97,8 @@ func (h holder) Leases(each func(string, policy.PartitionID, policy.Acquisition)
 
 func (h holder) Everywhere() policy.Leases { return h }
 
+func (holder) LeftSession(policy.PartitionID) time.Time { return time.Time{} }
+
 // twoBrokers also holds records over another connection.
 type twoBrokers struct {
 	holder
@@ -124,6 +126,7 @@ func request(types string, count int16) *policy.Request {
 		Topics:       topics(batch),
 		Held:         []policy.Held{{Acquired: held}},
 		Records:      held,
+		Leases:       held,
 		Received:     now,
 	}
 }
@@ -350,13 +353,13 @@ func TestDelay(t *testing.T) {
 		return func(q *policy.Request) {
 			a := aged(q.Held[0].Acquired[0], age)
 			a.First, a.Last = 7, 9
-			q.Records = append(q.Records.(holder), a)
+			q.Leases = append(q.Leases.(holder), a)
 		}
 	}
 
 	elsewhere := func(age, left time.Duration) func(*policy.Request) {
 		return func(q *policy.Request) {
-			q.Records = twoBrokers{q.Records.(holder), holder{
+			q.Leases = twoBrokers{q.Leases.(holder), holder{
 				{First: 7, Last: 7, Acquired: q.Received.Add(-age), LockUntil: q.Received.Add(left)},
 			}}
 		}

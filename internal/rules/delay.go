@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/internal/util/times"
-	"github.com/ackproxy/ackproxy/internal/wiring"
 	"github.com/ackproxy/ackproxy/policy"
 )
 
@@ -67,7 +66,7 @@ func maxDelayWithinLocks(r *policy.Request) (longest time.Duration, other otherH
 		return true
 	}
 
-	if member, ok := r.Records.(wiring.LeaseHolder); ok {
+	if member := r.Leases; member != nil {
 		member.Leases(protect)
 		member.Everywhere().Leases(protect) // a member that waits for this response works on nothing else
 	}

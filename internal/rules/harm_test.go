@@ -31,7 +31,7 @@ func TestReleasesOfALibraryStay(t *testing.T) {
 
 	for afterDelivery, want := range map[time.Duration]string{time.Millisecond: "all", -time.Millisecond: "ajj"} {
 		q := request("all", 1)
-		q.Records = pausing{q.Records, q.Received.Add(afterDelivery)}
+		q.Leases = pausing{q.Leases, q.Received.Add(afterDelivery)}
 		if got := forwarded(r.decide(q)); got != want {
 			t.Errorf("the partition has left the session %v after the delivery: %s, want %s", afterDelivery, got, want)
 		}
@@ -40,7 +40,7 @@ func TestReleasesOfALibraryStay(t *testing.T) {
 
 // pausing is a member that has taken its partitions out of the share session.
 type pausing struct {
-	policy.Records
+	policy.MemberLeases
 	at time.Time
 }
 

@@ -3,7 +3,6 @@ package rules
 import (
 	"sort"
 
-	"github.com/ackproxy/ackproxy/internal/wiring"
 	"github.com/ackproxy/ackproxy/policy"
 )
 
@@ -17,11 +16,10 @@ func mayBeLibraryRelease(r *policy.Request, s ackedRange) bool {
 	if r.ClosesSession() {
 		return true
 	}
-	member, ok := r.Records.(wiring.SessionTracker)
-	if !ok {
+	if r.Leases == nil {
 		return false
 	}
-	left := member.LeftSession(policy.PartitionID{Topic: s.TopicID, Index: s.Index})
+	left := r.Leases.LeftSession(policy.PartitionID{Topic: s.TopicID, Index: s.Index})
 	i := sort.Search(len(s.Acquired), func(i int) bool { return s.Acquired[i].Last >= s.First })
 	return i < len(s.Acquired) && left.After(s.Acquired[i].Acquired)
 }

@@ -82,7 +82,7 @@ func (b *interceptionBuilder) applyRules() {
 // isConnectionProtected reports whether the connection belongs to a protected client, or holds protected records.
 func (b *interceptionBuilder) isConnectionProtected() bool {
 	found := b.isClientProtected()
-	if held, ok := b.request.Records.(policy.Leases); ok && !found {
+	if held := b.request.Leases; held != nil && !found {
 		held.Leases(func(group string, at policy.PartitionID, _ policy.Acquisition) bool {
 			found = b.isGroupProtected(group) || b.isTopicProtected(b.policy.topicNameOrEmpty(at.Topic))
 			return !found

@@ -39,7 +39,7 @@ func TestInterceptLimits(t *testing.T) {
 	} {
 		p, r, n := armedWith(t, fmt.Sprintf("rules: [{name: a, match: {api: %s}, do: {%s}}]", c.api, c.do), c.options),
 			accepts(0), 0
-		r.APIKey, r.Records = int16(c.api-otherAPIs), c.held
+		r.APIKey, r.Leases = int16(c.api-otherAPIs), c.held
 
 		for i := range 110 {
 			p.ended.Store(i >= 100)

@@ -19,9 +19,9 @@ import (
 // seconds as the entry "lock" says.
 type leases map[string]int16
 
-func (leases) Record(codec.UUID, int32, int64) (policy.Record, error) {
-	return policy.Record{}, policy.ErrNotKept
-}
+func (l leases) Everywhere() policy.Leases { return l }
+
+func (leases) LeftSession(policy.PartitionID) time.Time { return time.Time{} }
 
 func (l leases) Leases(each func(string, policy.PartitionID, policy.Acquisition) bool) {
 	until := time.Now().Add(time.Hour)
@@ -46,7 +46,7 @@ func accepts(first int64, topics ...string) *policy.Request {
 	r := &policy.Request{
 		Conn: &policy.Conn{Client: "10.1.2.3:4444"}, Principal: policy.Principal{Name: "User:alice"},
 		ClientID: []byte("client"), GroupID: []byte("g"),
-		MemberID: []byte("m"), Carrier: policy.ShareAcknowledge, Records: leases{},
+		MemberID: []byte("m"), Carrier: policy.ShareAcknowledge, Leases: leases{},
 	}
 
 	for _, name := range topics {
@@ -59,7 +59,7 @@ func accepts(first int64, topics ...string) *policy.Request {
 				{First: first, Last: first + 9, DeliveryCount: 1, LockUntil: time.Now().Add(time.Minute)},
 			},
 		})
-		r.Records.(leases)[name] = 1
+		r.Leases.(leases)[name] = 1
 	}
 
 	return r
@@ -219,7 +219,7 @@ func TestRedeliveriesAreSpared(t *testing.T) {
 			return armedWith(t, faulty(do, "match: "+match+"}"), Options{})
 		}
 		second := accepts(10, "a")
-		second.Partitions[0].Acquired[0].DeliveryCount, second.Records = 2, leases{"a": 2}
+		second.Partitions[0].Acquired[0].DeliveryCount, second.Leases = 2, leases{"a": 2}
 
 		if struck(rule("{}"), second) || !struck(rule("{delivery_count: any}"), second) ||
 			!struck(rule("{delivery_count: 1..2}"), second) {
@@ -227,13 +227,13 @@ func TestRedeliveriesAreSpared(t *testing.T) {
 		}
 
 		unseen := accepts(10, "a")
-		unseen.Partitions[0].Acquired, unseen.Records = nil, nil
+		unseen.Partitions[0].Acquired, unseen.Leases = nil, nil
 		if struck(rule("{delivery_count: any}"), unseen) {
 			t.Errorf("%s: got a fault without a known delivery, want none", name)
 		}
 
 		other := accepts(10, "a")
-		other.Records = leases{"a": 1, "b": 3}
+		other.Leases = leases{"a": 1, "b": 3}
 		if struck(rule("{}"), other) != (name == "error") {
 			t.Errorf("%s: while the connection holds a third delivery, want only partition errors injected", name)
 		}
@@ -255,7 +255,7 @@ func TestProtected(t *testing.T) {
 
 		p := armedWith(t, `{protect: {topics: b}, `+faulty(do, "}")[1:], Options{})
 		held := accepts(10, "a")
-		held.Records = leases{"a": 1, "b": 1}
+		held.Leases = leases{"a": 1, "b": 1}
 
 		if v := decide(t, p, held); reflect.DeepEqual(v, policy.Verdict{}) != (name != "error") {
 			t.Errorf("%s: the connection holds protected records: got %+v, want only partition errors injected",
@@ -309,7 +309,7 @@ func TestDelay(t *testing.T) {
 	}
 
 	soon := accepts(10, "a")
-	soon.Records = leases{"a": 1, "lock": 4}
+	soon.Leases = leases{"a": 1, "lock": 4}
 	if v := decide(t, p, soon); v.DelayForward > 3*time.Second || v.DelayReply > 3*time.Second ||
 		v.DelayForward+v.DelayReply == 0 {
 		t.Errorf("with 4s of lock left: got %+v, want delays of at most 3s", v)

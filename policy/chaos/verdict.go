@@ -202,8 +202,8 @@ func (b *faultBuilder) injectTopLevelError(rule *armedRule) {
 // mayRedeliverHeldRecords reports whether everything that the connection holds may be delivered once more. A consumer
 // that loses its session or connection loses all its locks.
 func (b *faultBuilder) mayRedeliverHeldRecords(rule *armedRule) bool {
-	held, ok := b.request.Records.(policy.Leases)
-	if !ok {
+	held := b.request.Leases
+	if held == nil {
 		return false // the deliveries are not known
 	}
 	may := true
@@ -226,7 +226,7 @@ func (b *faultBuilder) injectDelay(rule *armedRule, matchKey string) {
 	wanted := rule.jitteredDelay(matchKey)
 	now := b.policy.now()
 	d := wanted
-	if all, ok := b.request.Records.(policy.Leases); ok {
+	if all := b.request.Leases; all != nil {
 		all.Leases(func(_ string, _ policy.PartitionID, held policy.Acquisition) bool {
 			if left := held.LockUntil.Sub(now); left > 0 {
 				d = min(d, left/2)

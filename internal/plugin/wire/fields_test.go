@@ -45,6 +45,7 @@ func TestEveryField(t *testing.T) {
 			"TransactionalID": fromFrame,
 			"ProducerID":      fromFrame,
 			"ProducerEpoch":   fromFrame,
+			"Leases":          "only the proxy's own process has them",
 			"Records":         "the SDK fetches records on demand",
 		})
 	})
@@ -66,6 +67,7 @@ func TestEveryField(t *testing.T) {
 			"Request.Held.Topic":        "the host adds the name",
 			"Request.Held.Settled":      "the decision has the acknowledged offsets among these, as withheld pieces",
 			"Request.Partitions":        "only Decide has it",
+			"Request.Leases":            "only the proxy's own process has them",
 			"Request.Records":           "only Decide has it",
 			"Decision.Refused":          "only a GroupRequest has it, which plugins do not see",
 			"Decision.DeadLetters.Lost": "only a DeadLetterReport has it",

@@ -34,6 +34,8 @@ func (f *filler) fill(v reflect.Value) {
 		*field = fmt.Errorf("error %d", f.count)
 	case *policy.LimitSource:
 		*field = policy.LimitFromBroker
+	case *policy.MemberLeases:
+		*field = struct{ policy.MemberLeases }{}
 	case *policy.Records:
 		*field = struct{ policy.Records }{}
 	case *codec.Array[codec.AckTopic]:

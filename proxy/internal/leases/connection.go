@@ -6,7 +6,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/ackproxy/ackproxy/codec"
 	"github.com/ackproxy/ackproxy/policy"
 )
 
@@ -104,24 +103,22 @@ func (leases *partitionLeases) forEachLease(
 	return true
 }
 
-// allConnsLeases is one member with its leases over all connections. It gives no access to records.
+// allConnsLeases is one member with its leases over all connections.
 type allConnsLeases struct {
 	tracker *Tracker
 	memberKey
 }
 
-// Everywhere returns what a member holds over all connections. Its records are not available.
-func (t *Tracker) Everywhere(group, member string) interface {
-	policy.Records
-	policy.Leases
-} {
+// Everywhere returns what a member holds over all connections.
+func (t *Tracker) Everywhere(group, member string) policy.MemberLeases {
 	return allConnsLeases{tracker: t, memberKey: memberKey{group: group, id: member}}
 }
 
-// Record implements policy.Records.
-func (l allConnsLeases) Record(codec.UUID, int32, int64) (policy.Record, error) {
-	return policy.Record{}, policy.ErrNotKept
-}
+// Everywhere implements policy.MemberLeases.
+func (l allConnsLeases) Everywhere() policy.Leases { return l }
+
+// LeftSession implements policy.MemberLeases. A share session belongs to one connection, so it is always zero.
+func (allConnsLeases) LeftSession(policy.PartitionID) time.Time { return time.Time{} }
 
 // Leases implements policy.Leases.
 func (l allConnsLeases) Leases(each func(group string, partition policy.PartitionID, held policy.Acquisition) bool) {

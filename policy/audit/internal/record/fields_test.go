@@ -33,6 +33,7 @@ func TestEveryField(t *testing.T) {
 		"Request.DeliveryLimit.Count":     lookedUp,
 		"Request.DeliveryLimit.Source":    lookedUp,
 		"Request.Partitions":              onlyInDecide,
+		"Request.Leases":                  onlyInDecide,
 		"Request.Records":                 onlyInDecide,
 		"Decision.Partitions.Topic":       lookedUp,
 		"Decision.Partitions.Malformed":   "the record has the acknowledgements as the client sent them",
