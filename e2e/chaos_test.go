@@ -149,7 +149,7 @@ func TestChaosOtherAPIs(t *testing.T) {
 	defer r.conn.Close()
 	r.beginTransaction("creates-the-coordinator")
 	arm := func(format string, args ...any) func() {
-		s, m := chaos.Parse(fmt.Appendf(nil, "rules: [{name: a, "+format+"}]", args...))
+		s, m := chaos.ParseWithPlaces(fmt.Appendf(nil, "rules: [{name: a, "+format+"}]", args...))
 		r.check(m.Err())
 		leave, err := chain.Invite(policy.Member{Policy: chaos.New(s, chaos.Options{})})
 		r.check(err)

@@ -32,9 +32,12 @@ type chainEntry struct {
 	waits          bool
 	honorsContext  bool // Traits.Prompt: the policy needs no goroutine of its own
 	mayReadRecords bool
-	onFailure      FailureMode
-	timeout        time.Duration
-	overdueCalls   atomic.Int32 // calls that still run after their deadline
+	onFailure      FailureMode // see failureMode
+	failOpen       bool
+	// Traits.WritesDeadLetters, or what a plugin has declared by now
+	writesDeadLetters func() bool
+	timeout           time.Duration
+	overdueCalls      atomic.Int32 // calls that still run after their deadline
 }
 
 func newChainEntry(m Member) (*chainEntry, error) {
@@ -53,21 +56,39 @@ func newChainEntry(m Member) (*chainEntry, error) {
 		return nil, fmt.Errorf("%q: a negative time for decisions", name)
 	}
 
+	if m.Filter == nil {
+		m.Filter, _ = m.Policy.(Filter)
+	}
+	writesDeadLetters := func() bool { return traits.WritesDeadLetters }
+	if plugin, ok := m.Policy.(chainhook.DeadLetterWriter); ok {
+		writesDeadLetters = plugin.WritesDeadLetters
+	}
+
 	rules, _ := m.Policy.(ruleSet)
 	return &chainEntry{
-		policy:         m.Policy,
-		filter:         m.Filter,
-		name:           name,
-		waits:          traits.Waits,
-		honorsContext:  traits.Prompt,
-		mayReadRecords: traits.Records,
-		onFailure:      m.OnFailure,
-		timeout:        cmp.Or(m.Timeout, traits.Budget, DefaultBudget),
-		rules:          rules,
-		dryRun:         m.DryRun,
-		health:         m.Health,
-		repeatable:     m.Repeatable,
+		policy:            m.Policy,
+		filter:            m.Filter,
+		name:              name,
+		waits:             traits.Waits,
+		honorsContext:     traits.Prompt,
+		mayReadRecords:    traits.Records,
+		onFailure:         m.OnFailure,
+		failOpen:          m.FailOpen,
+		writesDeadLetters: writesDeadLetters,
+		timeout:           cmp.Or(m.Timeout, traits.Budget, DefaultBudget),
+		rules:             rules,
+		dryRun:            m.DryRun,
+		health:            m.Health,
+		repeatable:        m.Repeatable,
 	}, nil
+}
+
+// failureMode returns what happens to a request if the policy fails.
+func (entry *chainEntry) failureMode() FailureMode {
+	if entry.onFailure == FailForward && !entry.failOpen && !entry.dryRun && entry.writesDeadLetters() {
+		return FailRespond
+	}
+	return entry.onFailure
 }
 
 // currentlyNeedsRecords is for a policy with Traits.Records, which may know that it needs no records at present.

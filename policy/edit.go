@@ -99,9 +99,9 @@ func mergeAdjacentPieces(pieces []Piece) []Piece {
 // applyEditToPiece applies an edit to a piece that lies within it. A withheld piece stays withheld.
 func (e *pieceEditor) applyEditToPiece(p *Piece, edit *Edit) {
 	switch {
-	case p.Withheld || (edit.Action == Change && p.Forwarded == edit.Type):
+	case p.Withheld || (edit.Action != Withhold && p.Forwarded == edit.Type):
 		return
-	case edit.Action == Change:
+	case edit.Action != Withhold:
 		p.Forwarded = edit.Type
 	default:
 		p.Withheld, p.ErrorCode = true, cmp.Or(edit.ErrorCode, codeInvalidRecordState)

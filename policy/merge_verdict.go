@@ -108,8 +108,8 @@ func (e *Edit) validateForRequest(r *Request) error {
 		return fmt.Errorf("action %d is not known", e.Action)
 	case e.Action == Withhold:
 		return nil
-	case e.Type == Gap && e.ErrorCode != 0:
-		return chainhook.ErrGapWithErrorCode
+	case e.Type == Gap && (e.Action != Change || e.ErrorCode != 0 || e.Reason == ""):
+		return chainhook.ErrUnintendedGap
 	case e.Type < Gap || e.Type > Renew:
 		return fmt.Errorf("acknowledgement type %d is not known", e.Type)
 	case e.Type > maxAllowedAckType(r):

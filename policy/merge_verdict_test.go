@@ -59,7 +59,7 @@ func TestEditsCompose(t *testing.T) {
 		{"nothing that is asked", []Verdict{edits(change(10, 19, Reject), withhold(30, math.MaxInt64, 42))},
 			[]Piece{as(0, 9, Accept), b20}},
 		{"an unknown partition", []Verdict{edits(Edit{TopicID: payments, Last: 9, Type: Reject}),
-			edits(Edit{TopicID: orders, Partition: 5, Last: 9})},
+			edits(Edit{TopicID: orders, Partition: 5, Last: 9, Type: Reject})},
 			[]Piece{as(0, 9, Accept), b20}},
 		{"change then change, one verdict: last", []Verdict{edits(change(0, 9, Reject), change(5, 9, Release))},
 			[]Piece{changed(0, 4, Reject, "a"), changed(5, 9, Release, "a"), b20}},
@@ -137,7 +137,8 @@ func TestInvalidVerdicts(t *testing.T) {
 		{"an unknown partition does not excuse", plain, edits(Edit{TopicID: payments, First: 1, Type: Reject}),
 			"first offset 1, last 0"},
 		{"Gap with an error code", plain, edits(Edit{TopicID: orders, Last: 9, ErrorCode: 56}), "Withhold"},
-		{"Gap", plain, edits(change(0, 9, Gap)), ""},
+		{"Gap without a reason", plain, edits(change(0, 9, Gap)), "Reason"},
+		{"Gap", plain, edits(Edit{TopicID: orders, Last: 9, Action: Change, Reason: "why"}), ""},
 		{"Release with an error code", plain, edits(Edit{TopicID: orders, Last: 9, Type: Release, ErrorCode: 56}), ""},
 		{"unknown action", plain, edits(Edit{TopicID: orders, Last: 9, Action: Withhold + 1}), "action"},
 		{"the type of a withhold is not used", plain,
@@ -265,7 +266,7 @@ func TestVerdictsAreBounded(t *testing.T) {
 	wide := request(t, false, accepting(0, math.MaxInt64-1))
 	var back, cuts []Edit
 	for i := range int64(2 * maxPieceEdits >> 14) {
-		back = append(back, change(0, math.MaxInt64, int8(i%2)*3))
+		back = append(back, change(0, math.MaxInt64, Accept+int8(i%2)*2))
 	}
 
 	for i := range int64(MaxPieces / 2) {

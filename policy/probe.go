@@ -27,7 +27,7 @@ func (c *Chain) Pauses() bool {
 // is Repeatable, and its Filter wants the request as the client sent it.
 func (c *Chain) Probe(name string, r *Request, topicName func(codec.UUID) (string, bool)) func(context.Context) error {
 	i := slices.IndexFunc(c.entries, func(entry *chainEntry) bool { return entry.name == name && entry.repeatable })
-	if i < 0 {
+	if i < 0 || c.entries[i].writesDeadLetters() { // it would write them again
 		return nil
 	}
 

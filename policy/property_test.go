@@ -67,10 +67,10 @@ func (m *model) add(e entry) {
 // valid reports whether a verdict is valid for the request.
 func (m *model) valid(v Verdict) bool {
 	for _, e := range v.Edits {
-		if e.Action == Change && e.Type == Gap && e.ErrorCode != 0 {
+		if e.Action != Withhold && e.Type == Gap && (e.Action != Change || e.ErrorCode != 0 || e.Reason == "") {
 			return false
 		}
-		if e.First > e.Last || e.Action == Change && (e.Type < 0 || e.Type > 4 || e.Type == 4 && !m.renew) {
+		if e.First > e.Last || e.Action != Withhold && (e.Type < 0 || e.Type > 4 || e.Type == 4 && !m.renew) {
 			return false
 		}
 	}
@@ -248,7 +248,8 @@ func randomVerdict(rnd *rand.Rand) (v Verdict) {
 			TopicID:   codec.UUID{byte(1 + rnd.IntN(2))},
 			Partition: int32(rnd.IntN(4)),
 			First:     int64(rnd.IntN(maxOffset)) - 1,
-			Action:    Action(rnd.IntN(2)),
+			Action:    []Action{0, Change, Withhold, Withhold}[rnd.IntN(4)],
+			Reason:    []string{"", "why", "why"}[rnd.IntN(3)],
 			Type:      int8(rnd.IntN(4)),
 			ErrorCode: []int16{0, 42, 56, 121}[rnd.IntN(4)],
 		}

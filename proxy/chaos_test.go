@@ -87,7 +87,7 @@ func struck(t *testing.T, rules string, src source, settings ...kfake.Opt) (*con
 // arm activates the rules of a scenario until leave is called.
 func arm(t *testing.T, chain *policy.Chain, rules string, s *Server) (leave func()) {
 	t.Helper()
-	scenario, m := chaos.Parse([]byte(rules))
+	scenario, m := chaos.ParseWithPlaces([]byte(rules))
 	if err := m.Err(); err != nil {
 		t.Fatal(err)
 	}

@@ -14,7 +14,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/ackproxy/ackproxy/codec"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/audit"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
@@ -53,22 +52,13 @@ func Example_embed() {
 	broker, config := startBroker()
 	defer broker.Close()
 
-	// Requests have only topic ids. The server knows the names, but is created after the auditor.
-	var running atomic.Pointer[proxy.Server]
-	topicName := func(id codec.UUID) (string, bool) {
-		if server := running.Load(); server != nil {
-			return server.TopicName(id)
-		}
-		return "", false
-	}
 	var auditLog bytes.Buffer
-	auditor := must(audit.New(audit.Config{Sinks: []audit.Sink{{Type: audit.Writer, W: &auditLog}}, TopicName: topicName}))
+	auditor := must(audit.New(audit.Config{Sinks: []audit.Sink{{Type: audit.Writer, W: &auditLog}}}))
 
 	mine := new(noRetries)
 	config.Policies = must(policy.NewChain(policy.Member{Policy: mine}))
-	config.Observers = []policy.Observer{auditor, mine} // the chain calls only Decide
+	config.Observers = []policy.Observer{auditor}
 	server := must(proxy.New(config))
-	running.Store(server)
 	go server.Serve(ctx)
 
 	err := acknowledgeOneRecord(ctx, server.Addr(), kgo.AckRelease)
@@ -97,19 +87,13 @@ func Example_deadLetters() {
 	defer os.RemoveAll(stateDir)
 
 	deadLetters := must(dlq.New(ctx, "dlq", []byte(`{"topic": "dlq.{topic}"}`), dlq.Deps{
-		Upstream:   &dlq.Upstream{Bootstrap: config.Upstream}, // also the source of the groups' delivery limits
-		StateDir:   stateDir,
-		Deliveries: true,
-		Notify:     func(message string) { log.Print(message) },
+		Upstream: &dlq.Upstream{Bootstrap: config.Upstream},
+		StateDir: stateDir,
+		Notify:   func(message string) { log.Print(message) },
 	}))
 	defer deadLetters.Close()
 
-	config.Policies = must(policy.NewChain(
-		policy.Member{Policy: new(noRetries)},
-		// It comes last, so that it sees the Rejects of other policies. If it fails, no Reject is forwarded.
-		policy.Member{Policy: deadLetters, Filter: deadLetters, OnFailure: policy.FailRespond},
-	))
-	config.Observers = []policy.Observer{deadLetters}
+	config.Policies = must(policy.NewChain(policy.Member{Policy: deadLetters}, policy.Member{Policy: new(noRetries)}))
 	server := must(proxy.New(config))
 	go server.Serve(ctx)
 	defer server.Shutdown(ctx)
@@ -138,10 +122,7 @@ func Example_injectError() {
 	defer server.Shutdown(ctx)
 
 	const faults = "rules: [{name: refuse, match: {group: billing, type: accept}, do: {error: INVALID_RECORD_STATE}}]"
-	scenario, mistakes := chaos.Parse([]byte(faults))
-	if err := mistakes.Err(); err != nil { // mistakes itself is never nil
-		log.Fatal(err)
-	}
+	scenario := must(chaos.Parse([]byte(faults)))
 	injector := chaos.New(scenario, chaos.Options{TopicName: server.TopicName})
 	stopInjecting := must(config.Policies.Invite(policy.Member{Policy: injector}))
 	defer stopInjecting()

@@ -227,7 +227,7 @@ func scenario(c chaos.Code) *chaos.Scenario {
 	if c.API == chaos.ShareGroupHeartbeat {
 		match = ""
 	}
-	s, m := chaos.Parse(fmt.Appendf(nil, "{rules: [{name: one, match: {api: %s%s, delivery_count: any}, when: {once: true}, phase: %s, do: {%s: %s}}]}", c.API, match, c.Phase, do, c.Name))
+	s, m := chaos.ParseWithPlaces(fmt.Appendf(nil, "{rules: [{name: one, match: {api: %s%s, delivery_count: any}, when: {once: true}, phase: %s, do: {%s: %s}}]}", c.API, match, c.Phase, do, c.Name))
 	if err := m.Err(); err != nil {
 		panic(err) // cannot happen: every code is valid
 	}

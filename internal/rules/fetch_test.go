@@ -54,7 +54,7 @@ func TestMistakesInRulesForFetches(t *testing.T) {
 		}
 	}
 
-	if _, m := chaos.Parse(
+	if _, m := chaos.ParseWithPlaces(
 		[]byte("rules: [{name: x, match: {group: g, type: fetch}, do: {delay: 1s}}]")); len(m.All) == 0 {
 		t.Error("chaos takes the type fetch, want a mistake")
 	}

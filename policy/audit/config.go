@@ -22,10 +22,10 @@ type Config struct {
 	// QueueBytes limits the events that wait in memory for their lines; 64 MiB if 0. Lines that wait in memory for a
 	// file or a writer may take a quarter of that each, and at least 1 MiB.
 	QueueBytes int64
-	// TopicName is usually the method of proxy.Server. Without it, events have "topic":null.
+	// TopicName returns the name of a topic. If it is nil, the names come from the proxy that the Auditor observes.
 	TopicName func(codec.UUID) (name string, ok bool)
 	// ExpectsTopicName says whether TopicName may soon know a name that it does not know now. Events about that topic
-	// then wait for it, at most 5 seconds. If it is nil, no event waits.
+	// then wait for it, at most 5 seconds. If only TopicName is set, no event waits.
 	ExpectsTopicName func(codec.UUID) bool
 	// RequiresLogin reports whether the brokers are known to require SASL authentication. It is called only during a
 	// flood of unauthenticated requests that get no response, and must not wait. If it is nil, the requirement is
@@ -53,7 +53,8 @@ type Config struct {
 	// DeliveryLimit is the broker's delivery limit: after so many deliveries, it no longer delivers a record. 5 if 0,
 	// which is the brokers' default.
 	DeliveryLimit int
-	// DeliveryLimits has the limit of each group. If it is nil, DeliveryLimit is assumed for all groups.
+	// DeliveryLimits has the limit of each group. If it is nil, DeliveryLimit is assumed for the groups whose
+	// limit no policy of the proxy has read.
 	DeliveryLimits *policy.DeliveryLimits
 	// RecentBytes limits the latest lines that are kept in memory for Follow. 4 MiB if 0.
 	RecentBytes int
@@ -77,7 +78,11 @@ type Config struct {
 	Wiring wiring.Audit
 }
 
-func (c *Config) applyDefaults() {
+func (c *Config) applyDefaults(host *attachedHost) {
+	if c.TopicName == nil {
+		c.TopicName = host.topicName
+		c.ExpectsTopicName = host.expectsTopicName
+	}
 	if c.Name == "" {
 		c.Name = "audit"
 	}
@@ -91,7 +96,7 @@ func (c *Config) applyDefaults() {
 	c.Journal.MaxBytes = cmp.Or(max(c.Journal.MaxBytes, 0), 32<<20)
 	c.MaxSeries = cmp.Or(max(c.MaxSeries, 0), 1000)
 	if c.DeliveryLimits == nil {
-		c.DeliveryLimits = &policy.DeliveryLimits{Default: max(c.DeliveryLimit, 0)}
+		c.DeliveryLimits = &policy.DeliveryLimits{Broker: host.deliveryLimit, Default: max(c.DeliveryLimit, 0)}
 	}
 	c.RecentBytes = cmp.Or(max(c.RecentBytes, 0), 4<<20)
 }

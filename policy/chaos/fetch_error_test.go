@@ -20,7 +20,7 @@ func TestFetchErrorRules(t *testing.T) {
 		"do: {fetch_error: CORRUPT_MESSAGE, force: true}":                               "<nil> []",
 		"match: {api: ShareFetch}, do: {error: CORRUPT_MESSAGE}":                        "write fetch_error",
 	} {
-		s, m := Parse([]byte("rules: [{name: r, " + rule + "}]"))
+		s, m := ParseWithPlaces([]byte("rules: [{name: r, " + rule + "}]"))
 		if got := fmt.Sprint(m.Err(), s.Warnings()); !strings.Contains(got, want) {
 			t.Errorf("%s: got %s, want %q", rule, got, want)
 		}

@@ -70,7 +70,7 @@ func TestCodesAndForce(t *testing.T) {
 	}
 
 	for rule, want := range rules {
-		if s, m := Parse([]byte("rules: [{name: a, " + rule + "}]")); m.Err() != nil || len(s.Warnings()) != want {
+		if s, m := ParseWithPlaces([]byte("rules: [{name: a, " + rule + "}]")); m.Err() != nil || len(s.Warnings()) != want {
 			t.Errorf("%s: got %v and the warnings %q, want no error and %d warnings", rule, m.Err(), s.Warnings(), want)
 		}
 	}
@@ -78,7 +78,7 @@ func TestCodesAndForce(t *testing.T) {
 
 // TestNarrowOtherAPIs: --group must not seem to limit a rule whose requests name no group.
 func TestNarrowOtherAPIs(t *testing.T) {
-	s, m := Parse([]byte("rules: [{name: a, match: {api: Produce, everything: true}, do: {delay: 1s}}]"))
+	s, m := ParseWithPlaces([]byte("rules: [{name: a, match: {api: Produce, everything: true}, do: {delay: 1s}}]"))
 	s.Narrow([]string{"canary"}, nil)
 	if s.CheckScope(m); !m.Has("rules[0].match") {
 		t.Errorf("validation errors: got %v, want one at rules[0].match", m.All)

@@ -68,7 +68,7 @@ func accepts(first int64, topics ...string) *policy.Request {
 // armedWith returns a policy with the given rules.
 func armedWith(t *testing.T, rules string, o Options) *Policy {
 	t.Helper()
-	s, m := Parse([]byte(rules))
+	s, m := ParseWithPlaces([]byte(rules))
 	if err := m.Err(); err != nil {
 		t.Fatal(err)
 	}

@@ -14,7 +14,7 @@ func TestProtectionIsNoRegularExpression(t *testing.T) {
 	} {
 		kind, name, _ := strings.Cut(item, ":")
 		_, flagErr := ParseProtect([]string{item})
-		_, found := Parse(fmt.Appendf(nil, "{protect: {%ss: %q}, rules: [{name: a, do: {error: 121}}]}", kind, name))
+		_, found := ParseWithPlaces(fmt.Appendf(nil, "{protect: {%ss: %q}, rules: [{name: a, do: {error: 121}}]}", kind, name))
 		if (flagErr != nil) != wantRefusal || (found.Err() != nil) != wantRefusal {
 			t.Errorf("%s: got %v as a flag and %v in a file, want a refusal: %v", item, flagErr, found.Err(), wantRefusal)
 		}

@@ -62,8 +62,17 @@ type Expect struct {
 // maxRules limits the rules of a scenario, because each rule has its own metric series.
 const maxRules = 64
 
-// Parse reads a scenario. The second result is not nil on success: the scenario is valid if its Err method returns nil.
-func Parse(in []byte) (*Scenario, *settings.Mistakes) {
+// Parse reads a scenario. It joins all validation errors. Each is a *policy.ConfigError.
+func Parse(in []byte) (*Scenario, error) {
+	scenario, mistakes := ParseWithPlaces(in)
+	if err := mistakes.Err(); err != nil {
+		return nil, err
+	}
+	return scenario, nil
+}
+
+// ParseWithPlaces is for the program ackproxy, which prints the line of each mistake. No result is nil.
+func ParseWithPlaces(in []byte) (*Scenario, *settings.Mistakes) {
 	s, errs := settings.Read[Scenario](in)
 	switch {
 	case len(s.Rules)+len(s.Process)+s.Traffic.Poison == 0 && len(errs.All) == 0:

@@ -12,7 +12,7 @@ var update = flag.Bool("update", false, "write anew what is said of illegal scen
 
 // problems returns the mistakes in a scenario, as a command prints them.
 func problems(text string) string {
-	s, m := Parse([]byte(text))
+	s, m := ParseWithPlaces([]byte(text))
 	if len(m.All) == 0 {
 		s.CheckScope(m)
 	}
@@ -64,7 +64,7 @@ func TestPresets(t *testing.T) {
 
 	for _, name := range all {
 		text, _ := Preset(name)
-		if s, m := Parse(text); m.Err() != nil || s.About == "" {
+		if s, m := ParseWithPlaces(text); m.Err() != nil || s.About == "" {
 			t.Errorf("preset %s: got about %q, %v; want a description and no error", name, s.About, m.Err())
 		}
 	}

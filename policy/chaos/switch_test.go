@@ -36,7 +36,7 @@ func newSwitch(t *testing.T) (*Switch, chan string) {
 
 func scenario(t *testing.T) *Scenario {
 	t.Helper()
-	s, m := Parse([]byte(`{rules: [{name: x, match: {group: g}, do: {disconnect: true}}]}`))
+	s, m := ParseWithPlaces([]byte(`{rules: [{name: x, match: {group: g}, do: {disconnect: true}}]}`))
 	if s.CheckScope(m); m.Err() != nil {
 		t.Fatalf("scenario: got %v, want it valid", m.Err())
 	}

@@ -81,7 +81,7 @@ func (p *Policy) Intend(o *policy.Outcome) error {
 // trackAcknowledgements settles or renews the last deliveries that a request acknowledges.
 func (p *Policy) trackAcknowledgements(o *policy.Outcome) {
 	isForwarded := o.Decision != nil && o.Decision.Close != policy.CloseBefore
-	if !p.config.Infer || !isForwarded {
+	if !p.config.Infer || !p.seesDeliveries() || !isForwarded {
 		return
 	}
 

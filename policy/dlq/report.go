@@ -56,7 +56,7 @@ func appendDeadLetter(all []policy.DeadLetter, l policy.DeadLetter) []policy.Dea
 
 // reportDeadLetter notifies the program of a dead letter that no verdict names.
 func (p *Policy) reportDeadLetter(it *deadLetterItem, deadLetter *letter.Letter) {
-	if p.deps.DeadLettered == nil || (!it.isDurable() && !it.isAlreadyDeadLetter()) {
+	if !it.isDurable() && !it.isAlreadyDeadLetter() {
 		return
 	}
 
@@ -117,8 +117,6 @@ func (p *Policy) reportSpoolOutcome(r policy.DeadLetterReport) {
 		}, writtenLetter{exists: true})
 	}
 
-	if p.deps.DeadLettered != nil {
-		r.Policy = p.name
-		p.deps.DeadLettered(r)
-	}
+	r.Policy = p.name
+	p.deps.DeadLettered(r)
 }

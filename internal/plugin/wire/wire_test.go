@@ -355,6 +355,7 @@ func TestVerdicts(t *testing.T) {
 				Partition: 2,
 				First:     3,
 				Last:      1<<63 - 2,
+				Action:    policy.Change,
 				Type:      policy.Gap,
 				Reason:    "r",
 				Rule:      "one",

@@ -66,6 +66,9 @@ class Traits:
     lapses: bool = False
     """Its method lapsed gets each delivery that ends without an acknowledgement."""
 
+    writes_dead_letters: bool = False
+    """No Reject may pass it unseen: it runs after the other policies, and its default on_failure is respond."""
+
 
 class UnavailableError(Exception):
     """The plugin cannot start now, although its configuration may be right. ackproxy keeps trying."""

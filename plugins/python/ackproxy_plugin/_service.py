@@ -70,6 +70,7 @@ class PolicyService:
         self._description.observes_deliveries = traits.deliveries
         self._description.observes_lapses = traits.lapses
         self._description.needs_records = traits.records
+        self._description.writes_dead_letters = traits.writes_dead_letters
         return self._description
 
     def _decide(self, messages: Iterator[pb.DecideRequest], _: grpc.ServicerContext) -> Iterator[pb.DecideResponse]:

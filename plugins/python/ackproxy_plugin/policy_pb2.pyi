@@ -152,7 +152,7 @@ class ConfigureRequest(_message.Message):
     def __init__(self, name: _Optional[str] = ..., config: _Optional[bytes] = ..., host_version: _Optional[str] = ..., offers_deliveries: _Optional[bool] = ...) -> None: ...
 
 class ConfigureResponse(_message.Message):
-    __slots__ = ("name", "decides", "observes", "budget", "needs_frame", "max_message_bytes", "needs_records", "maps_endpoints", "observes_deliveries", "observes_lapses", "decides_types")
+    __slots__ = ("name", "decides", "observes", "budget", "needs_frame", "max_message_bytes", "needs_records", "maps_endpoints", "observes_deliveries", "observes_lapses", "decides_types", "writes_dead_letters")
     NAME_FIELD_NUMBER: _ClassVar[int]
     DECIDES_FIELD_NUMBER: _ClassVar[int]
     OBSERVES_FIELD_NUMBER: _ClassVar[int]
@@ -164,6 +164,7 @@ class ConfigureResponse(_message.Message):
     OBSERVES_DELIVERIES_FIELD_NUMBER: _ClassVar[int]
     OBSERVES_LAPSES_FIELD_NUMBER: _ClassVar[int]
     DECIDES_TYPES_FIELD_NUMBER: _ClassVar[int]
+    WRITES_DEAD_LETTERS_FIELD_NUMBER: _ClassVar[int]
     name: str
     decides: bool
     observes: bool
@@ -175,7 +176,8 @@ class ConfigureResponse(_message.Message):
     observes_deliveries: bool
     observes_lapses: bool
     decides_types: _containers.RepeatedScalarFieldContainer[AcknowledgeType]
-    def __init__(self, name: _Optional[str] = ..., decides: _Optional[bool] = ..., observes: _Optional[bool] = ..., budget: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ..., needs_frame: _Optional[bool] = ..., max_message_bytes: _Optional[int] = ..., needs_records: _Optional[bool] = ..., maps_endpoints: _Optional[bool] = ..., observes_deliveries: _Optional[bool] = ..., observes_lapses: _Optional[bool] = ..., decides_types: _Optional[_Iterable[_Union[AcknowledgeType, str]]] = ...) -> None: ...
+    writes_dead_letters: bool
+    def __init__(self, name: _Optional[str] = ..., decides: _Optional[bool] = ..., observes: _Optional[bool] = ..., budget: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ..., needs_frame: _Optional[bool] = ..., max_message_bytes: _Optional[int] = ..., needs_records: _Optional[bool] = ..., maps_endpoints: _Optional[bool] = ..., observes_deliveries: _Optional[bool] = ..., observes_lapses: _Optional[bool] = ..., decides_types: _Optional[_Iterable[_Union[AcknowledgeType, str]]] = ..., writes_dead_letters: _Optional[bool] = ...) -> None: ...
 
 class DecideRequest(_message.Message):
     __slots__ = ("id", "request", "time_left", "records")

@@ -154,6 +154,8 @@ class Request:
 def _check(edit: pb.Edit, request: pb.Request) -> None:
     if edit.first > edit.last or len(edit.topic_id) != 16 or edit.WhichOneof("action") is None:
         raise ValueError(f"an edit needs a topic_id, a range of offsets, and change or withhold: {edit}")
+    if edit.HasField("change") and edit.change == GAP and not edit.reason:
+        raise ValueError("a change to GAP archives the records, so its edit needs a reason")
     if not GAP <= edit.change <= (RENEW if request.renew_ack else REJECT):
         raise ValueError(f"the request cannot carry the type {edit.change}")
 

@@ -34,6 +34,9 @@ class TraitsTest(TestCase):
         with self.assertRaisesRegex(TypeError, "deliveries=True"):
             Request("orders", [Record(1)]).deliver(policy)
 
+    def test_writer_of_dead_letters_says_so(self) -> None:
+        self.assertTrue(configure(Recorder(Traits(writes_dead_letters=True)))[1].writes_dead_letters)
+
     def test_events_need_no_observe(self) -> None:
         policy = Recorder(Traits(deliveries=True, lapses=True))
         service, declared = configure(policy)

@@ -95,7 +95,7 @@ func (r *ArmRequest) UseError() (warnings []string, err error) {
 	for _, place := range errorInjectionPoints {
 		text := fmt.Sprintf("rules: [{name: error, match: {%s}, phase: %s, do: {%s: %q}}]",
 			place.match, place.phase, place.key, r.Error)
-		s, m := chaos.Parse([]byte(text))
+		s, m := chaos.ParseWithPlaces([]byte(text))
 		if len(m.All) > 0 {
 			continue
 		}

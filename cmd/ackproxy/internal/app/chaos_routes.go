@@ -103,7 +103,7 @@ func (a *App) armChaos(w http.ResponseWriter, r *http.Request, armedFaultLimit *
 		return
 	}
 
-	s, m := chaos.Parse([]byte(in.Scenario))
+	s, m := chaos.ParseWithPlaces([]byte(in.Scenario))
 	in.Narrow(s, m)
 	if m.Err() != nil {
 		http.Error(w, m.Err().Error(), http.StatusBadRequest)

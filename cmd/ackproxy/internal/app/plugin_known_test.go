@@ -10,6 +10,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
+	"github.com/ackproxy/ackproxy/internal/plugin/host"
 	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
@@ -58,4 +59,42 @@ func TestKnownPluginDelaysOnlyDeliveries(t *testing.T) {
 	if o, err := l.resolveRoles(t.Context()); err != nil || !o.pauses.Pauses() || o.endpointPolicy != nil {
 		t.Errorf("got %+v, %v; want a policy that pauses and maps no endpoints", o, err)
 	}
+}
+
+func TestWriterOfDeadLettersFailsClosedBeforeItRuns(t *testing.T) {
+	dir, p := t.TempDir(), config.Policy{Name: "p", Config: []byte("{}")}
+	if got := ExpectedOnFailure(dir, p); got != config.OnFailureForward {
+		t.Errorf("an unknown plugin: got %s, want forward", got)
+	}
+
+	known := readSavedPluginRoles(dir, p)
+	known.WritesDeadLetters = true
+	if err := known.save(); err != nil {
+		t.Fatal(err)
+	}
+
+	p.Config = []byte(`{"upgraded": true}`)
+	plugin := &launchedPlugin{Plugin: launchSilentPlugin(t), config: p, known: readSavedPluginRoles(dir, p)}
+	if got := plugin.onFailure(); got != config.OnFailureRespond || !plugin.shouldPauseDeliveries() {
+		t.Errorf("a writer with new settings that does not start: got %s, want respond and a pause", got)
+	}
+
+	plugin.config.OnFailure = config.OnFailureForward
+	if got := plugin.onFailure(); got != config.OnFailureForward {
+		t.Errorf("with on_failure: got %s, want forward", got)
+	}
+}
+
+func launchSilentPlugin(t *testing.T) *host.Plugin {
+	dir, script := t.TempDir(), []byte("#!/bin/sh\nread line\n")
+	os.Chmod(dir, 0o700)
+	testkit.WriteProgram(t, dir+"/p", script)
+
+	spec := host.Spec{Name: "p", Path: dir + "/p", SHA256: fmt.Sprintf("%x", sha256.Sum256(script))}
+	plugin, err := host.Launch(spec, zerolog.Nop())
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { plugin.Close() })
+	return plugin
 }

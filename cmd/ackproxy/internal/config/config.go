@@ -93,7 +93,7 @@ type Policy struct {
 	Name      string          `yaml:"name" help:"name of the policy in the audit log and in metrics"`
 	Builtin   string          `yaml:"builtin" help:"a built-in policy: audit, dlq, endpoints or rules"`
 	Plugin    Plugin          `yaml:"plugin"`
-	OnFailure OnFailure       `yaml:"on_failure" one:"forward,respond,close" help:"if the policy fails or times out: forward the request, respond with an error to its acknowledgements, or close the connection. The default is forward, and respond for dlq"`
+	OnFailure OnFailure       `yaml:"on_failure" one:"forward,respond,close" help:"if the policy fails or times out: forward the request, respond with an error to its acknowledgements, or close the connection. The default is forward, and respond for a policy that writes dead letters"`
 	Timeout   time.Duration   `yaml:"timeout" help:"how long a decision may take; the default is what the policy declares"`
 	DryRun    bool            `yaml:"dry_run" help:"for rules or a plugin: change nothing, even if the policy fails, and record in the audit log what the policy would have done"`
 	Config    json.RawMessage `yaml:"config" help:"settings of the policy"`

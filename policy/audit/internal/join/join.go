@@ -257,7 +257,7 @@ func (j *Joiner) addAckEvent(firstRangeIndex int, verdict Verdict, unsent bool) 
 		if r.Applies() {
 			ack.Totals.addSpan(r.Span)
 		}
-		if action, edited := r.Edit(); edited && action == policy.Change {
+		if action, edited := r.Edit(); edited && action == Changed {
 			ack.Changed = true
 		}
 	}

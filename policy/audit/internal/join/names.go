@@ -53,8 +53,17 @@ func TotalName(i int) string {
 	return "other"
 }
 
-// EditNames has the name of each policy.Action.
-var EditNames = [...]string{policy.Change: "change", policy.Withhold: "withhold"}
+// Edit is what a policy has done to an acknowledgement.
+type Edit uint8
+
+// The edits.
+const (
+	Changed Edit = iota
+	Withheld
+)
+
+// EditNames has the name of each Edit.
+var EditNames = [...]string{Changed: "change", Withheld: "withhold"}
 
 // The anomalies that a join detects.
 const (

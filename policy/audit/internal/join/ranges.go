@@ -35,14 +35,14 @@ type Range struct {
 func (r *Range) Applies() bool { return !r.Malformed && !r.Superseded }
 
 // Edit returns what a policy did with the range. ok is false if it was forwarded unchanged.
-func (r *Range) Edit() (action policy.Action, ok bool) {
+func (r *Range) Edit() (action Edit, ok bool) {
 	switch {
 	case r.Piece == nil:
 		return 0, false
 	case r.Piece.Withheld:
-		return policy.Withhold, true
+		return Withheld, true
 	}
-	return policy.Change, r.Piece.Forwarded != r.Piece.Asked
+	return Changed, r.Piece.Forwarded != r.Piece.Asked
 }
 
 // SaturatingAdd adds two counts. The result is at most MaxInt64.

@@ -25,7 +25,7 @@ type policyEdit struct {
 type editKind struct {
 	policy, reason, rule string
 	cause                policy.Cause
-	action               policy.Action
+	action               join.Edit
 }
 
 // ackLineSplitter distributes the ranges of an event over its lines.

@@ -43,7 +43,7 @@ type Meter struct {
 // meterByVec says which open Meter counts in a vector. When it closes, the vector stays registered with its counts.
 var meterByVec sync.Map // *prometheus.CounterVec to *Meter
 
-// editSeries has the counters of one policy, by policy.Action.
+// editSeries has the counters of one policy, by join.Edit.
 type editSeries [len(join.EditNames)]prometheus.Counter
 
 // New registers the metrics, or uses those that are registered already. It returns nil if another open Meter counts in

@@ -32,6 +32,8 @@ type testPlugin struct {
 	Crashes bool // panic when the broker has applied a Reject, or a lock has expired
 	Wants   sdk.Interests
 
+	WritesDeadLetters bool // only declared
+
 	Withholds bool // withhold each acknowledgement
 	// Edit, with the offsets of each acknowledgement, is returned instead of a Release.
 	Edit *policy.Edit
@@ -55,7 +57,9 @@ func ServePlugin() {
 
 func (testPlugin) Name() string { return "gives" }
 
-func (testPlugin) Traits() policy.Traits { return policy.Traits{Budget: Timeout, Records: true} }
+func (p testPlugin) Traits() policy.Traits {
+	return policy.Traits{Budget: Timeout, Records: true, WritesDeadLetters: p.WritesDeadLetters}
+}
 
 func (p testPlugin) Interests() sdk.Interests { return p.Wants }
 
@@ -98,6 +102,7 @@ func (p testPlugin) Decide(_ context.Context, r *policy.Request) (v policy.Verdi
 				edit.Action = p.Edit.Action
 				edit.Type = p.Edit.Type
 				edit.ErrorCode = p.Edit.ErrorCode
+				edit.Reason = p.Edit.Reason
 			}
 			v.Edits = append(v.Edits, edit)
 		}

@@ -95,7 +95,7 @@ func readScenario(
 		return nil, nil, cli.UsageErrorf("%w", err)
 	}
 
-	s, m := chaos.Parse(text)
+	s, m := chaos.ParseWithPlaces(text)
 	if check != nil && len(m.All) == 0 {
 		check(s, m)
 	}

@@ -131,7 +131,7 @@ func listPolicies(c config.Config) (all []listedPolicy, ok bool) {
 		}
 
 		if !known || ours.Decides {
-			l.OnFailure = string(app.OnFailure(p))
+			l.OnFailure = string(app.ExpectedOnFailure(c.State.Dir, p))
 		}
 		if p.Timeout != 0 {
 			l.Timeout = p.Timeout.String()

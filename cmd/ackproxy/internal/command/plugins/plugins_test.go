@@ -124,10 +124,13 @@ func TestPluginsCheckOfChangesToGap(t *testing.T) {
 		want    string
 		hasNote bool
 	}{
-		`{"edit": {"errorCode": 56}}`:            {1, "set Action to Withhold", false},
-		`{"edit": {}}`:                           {0, "reject 0-2 becomes gap", true},
-		`{"edit": {"type": 2, "errorCode": 56}}`: {0, "reject 0-2 becomes release", false},
-		`{"withholds": true}`:                    {0, "reject 0-2 is withheld, with INVALID_RECORD_STATE", false},
+		`{"edit": {"errorCode": 56}}`:              {1, "set Action to Withhold", false},
+		`{"edit": {}}`:                             {1, "set Type", false},
+		`{"edit": {"reason": "bad"}}`:              {1, "set Type", false},
+		`{"edit": {"action": 1}}`:                  {1, "set Type", false},
+		`{"edit": {"action": 1, "reason": "bad"}}`: {0, "reject 0-2 becomes gap", true},
+		`{"edit": {"type": 2, "errorCode": 56}}`:   {0, "reject 0-2 becomes release", false},
+		`{"withholds": true}`:                      {0, "reject 0-2 is withheld, with INVALID_RECORD_STATE", false},
 	} {
 		r := clitest.InProcess(t, "plugins", "check", "--path", path, "--sha256", sum, "--arg", clitest.PluginArg,
 			"--rounds", "1", "--settings", settings)

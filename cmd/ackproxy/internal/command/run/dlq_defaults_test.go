@@ -199,6 +199,33 @@ func TestDLQRunsLast(t *testing.T) {
 	})
 }
 
+// The plugin fails, so only its declaration can keep the Reject from the broker.
+func TestPluginThatWritesDeadLettersFailsClosed(t *testing.T) {
+	path, sum := clitest.PluginFile(t)
+	for settings, want := range map[string]string{
+		", config: {host: 127.0.0.1, fail: true, writesDeadLetters: true}":                      "respond",
+		", config: {host: 127.0.0.1, fail: true, writesDeadLetters: true}, on_failure: forward": "forward",
+		", config: {host: 127.0.0.1, fail: true}":                                               "forward",
+	} {
+		file := clitest.ConfigFile(t, "policies:\n"+clitest.PolicyLine("mine", path, sum, settings))
+		p := clitest.Start(t, "-c", file, "--upstream", orders(t), "--state", t.TempDir(), "--audit", "file:own.jsonl")
+		p.AwaitPlugins()
+		member, err := kgo.NewClient(kgo.SeedBrokers(p.Address), kgo.ConsumeTopics("orders"), kgo.ShareGroup("billing"),
+			kgo.WithContext(t.Context()), kgo.FetchMaxWait(50*time.Millisecond))
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(member.Close)
+
+		if err := member.ProduceSync(t.Context(), &kgo.Record{Topic: "orders"}).FirstErr(); err != nil {
+			t.Fatal(err)
+		}
+		member.PollRecords(t.Context(), 1).EachRecord(func(record *kgo.Record) { record.Ack(kgo.AckReject) })
+		go member.FlushAcks(t.Context())
+		awaitMetric(p, `ackproxy_policy_failures_total{.*"`+want+`".*} [1-9].*`)
+	}
+}
+
 // A shutdown ends the wait for a higher delivery count.
 func TestUnreadableLimitLosesNoRecord(t *testing.T) {
 	inBothForms(t, func(t *testing.T, as form) {

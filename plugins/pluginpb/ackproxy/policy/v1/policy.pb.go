@@ -22,13 +22,14 @@
 package policyv1
 
 import (
+	reflect "reflect"
+	sync "sync"
+	unsafe "unsafe"
+
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	durationpb "google.golang.org/protobuf/types/known/durationpb"
 	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
-	reflect "reflect"
-	sync "sync"
-	unsafe "unsafe"
 )
 
 const (
@@ -643,7 +644,7 @@ type ConfigureRequest struct {
 	Config []byte `protobuf:"bytes,2,opt,name=config,proto3" json:"config,omitempty"`
 	// Version of ackproxy, as in "1.4.0".
 	HostVersion string `protobuf:"bytes,3,opt,name=host_version,json=hostVersion,proto3" json:"host_version,omitempty"`
-	// Whether ackproxy knows observes_deliveries and observes_lapses. 0.11.0 and earlier ignore both.
+	// Whether ackproxy knows observes_deliveries and observes_lapses.
 	OffersDeliveries bool `protobuf:"varint,4,opt,name=offers_deliveries,json=offersDeliveries,proto3" json:"offers_deliveries,omitempty"`
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
@@ -732,10 +733,13 @@ type ConfigureResponse struct {
 	// Whether Observe also gets OUTCOME_KIND_LAPSE. It needs observes.
 	ObservesLapses bool `protobuf:"varint,10,opt,name=observes_lapses,json=observesLapses,proto3" json:"observes_lapses,omitempty"`
 	// Decide gets only the requests that have one of these types after the changes of earlier policies. Such a request
-	// comes with all its acknowledgements. Empty means all types. ackproxy 0.11.0 and earlier send every request.
-	DecidesTypes  []AcknowledgeType `protobuf:"varint,11,rep,packed,name=decides_types,json=decidesTypes,proto3,enum=ackproxy.policy.v1.AcknowledgeType" json:"decides_types,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// comes with all its acknowledgements. Empty means all types.
+	DecidesTypes []AcknowledgeType `protobuf:"varint,11,rep,packed,name=decides_types,json=decidesTypes,proto3,enum=ackproxy.policy.v1.AcknowledgeType" json:"decides_types,omitempty"`
+	// Whether no Reject may reach the broker unless the plugin has seen it. It then runs after the other policies, and the
+	// default of its on_failure is respond. It needs decides.
+	WritesDeadLetters bool `protobuf:"varint,12,opt,name=writes_dead_letters,json=writesDeadLetters,proto3" json:"writes_dead_letters,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *ConfigureResponse) Reset() {
@@ -843,6 +847,13 @@ func (x *ConfigureResponse) GetDecidesTypes() []AcknowledgeType {
 		return x.DecidesTypes
 	}
 	return nil
+}
+
+func (x *ConfigureResponse) GetWritesDeadLetters() bool {
+	if x != nil {
+		return x.WritesDeadLetters
+	}
+	return false
 }
 
 // DecideRequest asks for a decision, has records for one, or cancels one.
@@ -1317,8 +1328,7 @@ func (*DecideResponse_Records) isDecideResponse_Result() {}
 type RecordsWanted struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Ranges []*OffsetRange         `protobuf:"bytes,1,rep,name=ranges,proto3" json:"ranges,omitempty"`
-	// For reading ahead: the answer ends with the record that brings it to this size. 0 means no such limit. ackproxy 0.11.0
-	// and earlier ignore this field.
+	// For reading ahead: the answer ends with the record that brings it to this size. 0 means no such limit.
 	EnoughBytes   int32 `protobuf:"varint,2,opt,name=enough_bytes,json=enoughBytes,proto3" json:"enough_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1576,7 +1586,7 @@ type Request struct {
 	Received *timestamppb.Timestamp `protobuf:"bytes,16,opt,name=received,proto3" json:"received,omitempty"`
 	// The original bytes of the request, including the 4 bytes of its size. Empty without ConfigureResponse.needs_frame.
 	Frame []byte `protobuf:"bytes,17,opt,name=frame,proto3" json:"frame,omitempty"`
-	// The delivery limit of the group. ackproxy 0.11.0 and earlier send none: assume 5 then, as the SDKs do.
+	// The delivery limit of the group. If it is absent, assume 5, as the SDKs do.
 	DeliveryLimit *DeliveryLimit `protobuf:"bytes,18,opt,name=delivery_limit,json=deliveryLimit,proto3" json:"delivery_limit,omitempty"`
 	// Only in Decide, and only with needs_frame: what the member holds in the request's partitions.
 	Held          []*Held `protobuf:"bytes,19,rep,name=held,proto3" json:"held,omitempty"`
@@ -4209,7 +4219,7 @@ const file_ackproxy_policy_v1_policy_proto_rawDesc = "" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06config\x18\x02 \x01(\fR\x06config\x12!\n" +
 	"\fhost_version\x18\x03 \x01(\tR\vhostVersion\x12+\n" +
-	"\x11offers_deliveries\x18\x04 \x01(\bR\x10offersDeliveries\"\xcd\x03\n" +
+	"\x11offers_deliveries\x18\x04 \x01(\bR\x10offersDeliveries\"\xfd\x03\n" +
 	"\x11ConfigureResponse\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\adecides\x18\x02 \x01(\bR\adecides\x12\x1a\n" +
@@ -4223,7 +4233,8 @@ const file_ackproxy_policy_v1_policy_proto_rawDesc = "" +
 	"\x13observes_deliveries\x18\t \x01(\bR\x12observesDeliveries\x12'\n" +
 	"\x0fobserves_lapses\x18\n" +
 	" \x01(\bR\x0eobservesLapses\x12H\n" +
-	"\rdecides_types\x18\v \x03(\x0e2#.ackproxy.policy.v1.AcknowledgeTypeR\fdecidesTypes\"\xca\x01\n" +
+	"\rdecides_types\x18\v \x03(\x0e2#.ackproxy.policy.v1.AcknowledgeTypeR\fdecidesTypes\x12.\n" +
+	"\x13writes_dead_letters\x18\f \x01(\bR\x11writesDeadLetters\"\xca\x01\n" +
 	"\rDecideRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x125\n" +
 	"\arequest\x18\x02 \x01(\v2\x1b.ackproxy.policy.v1.RequestR\arequest\x126\n" +

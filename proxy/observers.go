@@ -1,0 +1,66 @@
+package proxy
+
+import (
+	"slices"
+
+	"github.com/ackproxy/ackproxy/internal/wiring/chainhook"
+	"github.com/ackproxy/ackproxy/policy"
+)
+
+// unlistedPolicies returns the policies of the chain that are not in Observers.
+func (c *Config) unlistedPolicies() []policy.Policy {
+	listed := implementing[policy.Policy](c.Observers)
+	return slices.DeleteFunc(c.Policies.Policies(), func(p policy.Policy) bool {
+		// Names are unique in a chain, and not every policy can be compared with ==.
+		return slices.ContainsFunc(listed, func(other policy.Policy) bool { return other.Name() == p.Name() })
+	})
+}
+
+// allObservers returns the unlisted policies that want outcomes, followed by Observers.
+func (c *Config) allObservers() []policy.Observer {
+	unlisted := implementing[policy.Observer](c.unlistedPolicies())
+	unlisted = slices.DeleteFunc(unlisted, func(observer policy.Observer) bool {
+		optional, isOptional := observer.(chainhook.OptionalObserver)
+		return isOptional && !optional.Observes()
+	})
+	return append(unlisted, c.Observers...)
+}
+
+// attach connects the policies and observers with the server and with each other.
+func (s *Server) attach() {
+	parts := slices.Concat(implementing[any](s.cfg.unlistedPolicies()), implementing[any](s.cfg.Observers))
+	auditLogs := implementing[interface{ DeadLettered(policy.DeadLetterReport) }](parts)
+	limitReaders := implementing[interface{ DeliveryLimit(string) (int, bool) }](parts)
+
+	host := policy.Host{
+		TopicName:        s.TopicName,
+		ExpectsTopicName: s.ExpectsTopicName,
+		DeadLettered: func(report policy.DeadLetterReport) {
+			for _, auditLog := range auditLogs {
+				auditLog.DeadLettered(report)
+			}
+		},
+		DeliveryLimit: func(group string) (limit int, known bool) {
+			for _, reader := range limitReaders {
+				if limit, known = reader.DeliveryLimit(group); known {
+					return limit, true
+				}
+			}
+			return 0, false
+		},
+	}
+
+	for _, attacher := range implementing[policy.Attacher](parts) {
+		attacher.Attach(host)
+	}
+}
+
+// implementing returns the parts that implement the interface T.
+func implementing[T, Part any](parts []Part) (found []T) {
+	for _, part := range parts {
+		if implementation, ok := any(part).(T); ok {
+			found = append(found, implementation)
+		}
+	}
+	return found
+}
