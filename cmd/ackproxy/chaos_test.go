@@ -111,15 +111,14 @@ func TestChaosMistakes(t *testing.T) {
 	}
 }
 
-// TestScenarioOfFallbackParser checks that a scenario gets the same warning as a configuration.
-func TestScenarioOfFallbackParser(t *testing.T) {
+func TestScenarioInInvalidYAML(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "mine.yaml")
 	if err := os.WriteFile(file, []byte("rules:\n  - {name: a:, do: {error: NONE}}\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	r := clitest.InProcess(t, "chaos", "test", file, "--", "true")
-	if !strings.HasPrefix(r.Err, "warning: "+file+":2:") || !strings.Contains(r.Err, "fallback parser") {
-		t.Errorf("got status %d and %q, want a warning about the fallback parser", r.Status, r.Err)
+	if r.Status != 2 || !strings.Contains(r.Err, file+":2:") || !strings.Contains(r.Err, "not valid YAML") {
+		t.Errorf("got status %d and %q, want 2 and the place of the invalid YAML", r.Status, r.Err)
 	}
 }
 

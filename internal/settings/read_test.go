@@ -19,7 +19,7 @@ func (l *loud) UnmarshalText(b []byte) error {
 }
 
 type config struct {
-	Name  string           `yaml:"name" default:"nobody"`
+	Name  string           `yaml:"name" default:"nobody" controls:"ok"`
 	Base  int              `yaml:"base" min:"1" max:"9"`
 	On    bool             `yaml:"on"`
 	Loud  loud             `yaml:"loud"`
@@ -35,7 +35,7 @@ type config struct {
 }
 
 type rule struct {
-	Topic string `yaml:"topic" default:"*"`
+	Topic string `yaml:"topic" default:"*" controls:"ok"`
 }
 
 // Validate implements Validator.
@@ -166,8 +166,8 @@ func FuzzJSON(f *testing.F) {
 
 func TestPlainValues(t *testing.T) {
 	for in, want := range map[string]string{
-		"[:9464, a?, 12e4, 089, 2026-01-02, .inf, no]": `[":9464","a?","12e4","089","2026-01-02",".inf","no"]`,
-		"{a: &a [-f, -], b: *a, c: User:}#comment":     `{"a":["-f","-"],"b":["-f","-"],"c":"User:"}`,
+		"[:9464, a?, 12e4, 089, 2026-01-02, .inf, no]":  `[":9464","a?","12e4","089","2026-01-02",".inf","no"]`,
+		"{a: &a [-f, '-'], b: *a, c: 'User:'} #comment": `{"a":["-f","-"],"b":["-f","-"],"c":"User:"}`,
 	} {
 		if c, m := Read[config]([]byte("any: " + in)); string(c.Any) != want {
 			t.Errorf("%s as JSON: got %s, %v, want %s", in, c.Any, m.Err(), want)

@@ -1,7 +1,6 @@
 package settings
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"math"
@@ -31,12 +30,13 @@ const (
 // node is a value in the text. Anchors and aliases are already resolved.
 type node struct {
 	Place
-	kind          nodeKind
-	text          string // text of a single value, without quotes
-	value         any    // single value for encoding/json
-	items         []*node
-	pairs         []pair // in the order of the text
-	problem, hint string // set for YAML features that are not supported
+	kind           nodeKind
+	text           string // text of a single value, without quotes
+	value          any    // single value for encoding/json
+	mayHaveEscapes bool   // the value is in double quotes
+	items          []*node
+	pairs          []pair // in the order of the text
+	problem, hint  string // set for YAML features that are not supported
 }
 
 type pair struct {
@@ -50,46 +50,29 @@ const (
 	maxPath   = 2048 // bytes; the path of each value is stored, so long ones would multiply the size of the text
 )
 
-// SyntaxKey is the key of errors and warnings about the YAML itself.
+// SyntaxKey is the key of errors about the YAML itself.
 const SyntaxKey = "YAML"
 
 // parseDocument returns the single document of a text. Empty text gives an empty node. The error is a *Mistake.
-// tolerated is an error that only a fallback parser has accepted.
-func parseDocument(in []byte) (root *node, tolerated *Mistake, err error) {
+func parseDocument(in []byte) (*node, error) {
 	if len(in) > files.MaxSize {
-		return nil, nil,
+		return nil,
 			newMistake(Place{Line: 1, Column: 1}, "", fmt.Sprintf("it is larger than %d MiB", files.MaxSize>>20), "")
 	}
 
-	documents, invalid, err := yamltree.Parse(files.Text(in), yamltree.NewBudget(maxValues))
-	if invalid != nil {
-		tolerated = mistakeFromSyntaxError(invalid)
-	}
-
+	documents, err := yamltree.Parse(files.Text(in), yamltree.NewBudget(maxValues))
 	var bad *yamltree.Error
 	switch {
 	case errors.As(err, &bad):
-		return nil, nil, mistakeFromSyntaxError(bad)
+		return nil, newMistake(Place{Line: bad.Line, Column: bad.Column}, SyntaxKey, bad.Problem, bad.Hint)
 	case len(documents) == 0:
-		return &node{kind: kindEmpty}, tolerated, nil
+		return &node{kind: kindEmpty}, nil
 	case len(documents) > 1:
-		return nil, nil, newMistake(nodePosition(documents[1].Content[0]), SyntaxKey, "a second document in the file",
+		return nil, newMistake(nodePosition(documents[1].Content[0]), SyntaxKey, "a second document in the file",
 			"keep one document, without ---")
 	}
 
-	return convertYAMLNode(documents[0].Content[0], 0), tolerated, nil
-}
-
-func mistakeFromSyntaxError(e *yamltree.Error) *Mistake {
-	return newMistake(Place{Line: e.Line, Column: e.Column}, SyntaxKey, e.Problem, e.Hint)
-}
-
-// fallbackParserWarning returns the warning for a text that was read in spite of an error. No specification says what
-// the fallback parsers accept, or what they make of it.
-func fallbackParserWarning(tolerated *Mistake) *Mistake {
-	problem := tolerated.Problem + "; only a fallback parser can read this, and it may not read what you mean"
-	hint := cmp.Or(tolerated.Hint, "write valid YAML here; often the value needs quotes")
-	return newMistake(tolerated.Place, SyntaxKey, problem, hint)
+	return convertYAMLNode(documents[0].Content[0], 0), nil
 }
 
 func nodePosition(n *yaml.Node) Place { return Place{Line: n.Line, Column: n.Column} }
@@ -102,7 +85,7 @@ func convertYAMLNode(n *yaml.Node, keyPathLength int) *node {
 		return convertYAMLNode(n.Alias, keyPathLength)
 	case n.Style&yaml.TaggedStyle != 0:
 		out.problem = "YAML tags are not supported"
-		out.hint = "write the value without " + n.Tag
+		out.hint = "remove the tag, or write text that begins with ! in quotes"
 	case n.Kind == yaml.ScalarNode:
 		out.setFromScalar(n)
 	case keyPathLength > maxPath:
@@ -151,6 +134,7 @@ func (n *node) setFromScalar(scalar *yaml.Node) {
 	n.kind = kindText
 	n.text = scalar.Value
 	n.value = scalar.Value
+	n.mayHaveEscapes = scalar.Style&yaml.DoubleQuotedStyle != 0
 	switch {
 	case scalar.Tag == "!!null":
 		n.kind = kindEmpty

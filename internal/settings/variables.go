@@ -17,9 +17,12 @@ type Variables func(name string) string
 // ExpandJSON replaces variables in settings that are kept as JSON, for a later Read into the type of the struct like.
 func ExpandJSON(in json.RawMessage, like any, vars Variables) (json.RawMessage, *Mistakes) {
 	m := &Mistakes{Places: map[string]Place{}}
-	if n, _, err := parseDocument(in); err == nil && n.kind == kindMapping { // Read reports everything else
+	if n, err := parseDocument(in); err == nil && n.kind == kindMapping { // Read reports everything else
 		m.expandVariables(n, reflect.TypeOf(like), "", "", vars)
+
+		warnings := m.Warnings // the text's own were given when it became JSON
 		m.decodeAsRawJSON(n, reflect.ValueOf(&in).Elem(), "")
+		m.Warnings = warnings
 	}
 	return in, m
 }

@@ -109,9 +109,7 @@ func newPlainTextReader(in io.Reader) (io.ReadCloser, error) {
 	}
 
 	text := bufio.NewReader(plain)
-	if start, _ := text.Peek(2); string(start) == "\x00\x00" { // a single one may begin UTF-16
-		_ = skipLeadingZeroBytes(text) // a file or a decompressor repeats its error at the next read
-	}
+	_ = skipLeadingZeroBytes(text) // a file or a decompressor repeats its error at the next read
 
 	return struct {
 		io.Reader

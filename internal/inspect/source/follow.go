@@ -49,7 +49,7 @@ func followFile(ctx context.Context, path string, backlogBytes int64, warn Warn)
 	head := make([]byte, magicSize)
 	n, _ := f.ReadAt(head, 0) // a pipe has none
 	head = head[:n]
-	if detectDecompressor(head) != nil || files.IsUTF16Or32(head) {
+	if detectDecompressor(head) != nil || files.IsUTF16(head) {
 		f.Close()
 		warn(path + " is compressed or not in UTF-8: it is read once, and not followed")
 		return &unfollowableFile{fileList: fileList{names: []string{path}, warn: warn}}, nil

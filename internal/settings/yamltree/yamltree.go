@@ -15,6 +15,8 @@ import (
 
 	"go.yaml.in/yaml/v4"
 	"go.yaml.in/yaml/v4/plugin/loaderlimits"
+
+	"github.com/ackproxy/ackproxy/internal/util/files"
 )
 
 // Error is an error in a text. Lines and columns count from 1.
@@ -32,19 +34,29 @@ func (e *Error) Error() string {
 	return text
 }
 
+// BackslashHint is the advice for a backslash that was not meant as an escape.
+const BackslashHint = `in double quotes, a backslash begins an escape: write the text in single quotes, as in ` +
+	`'CORP\tom', or double each backslash`
+
 // version12 matches the directive %YAML 1.2 at the start of a text. The library accepts only 1.1.
 var version12 = regexp.MustCompile(`\A((?:[ \t]*(?:#.*)?\n)*%YAML[ \t]+1\.)2`)
 
 // Parse returns the documents of a text that are not empty. The text is a result of files.Text. The error is an *Error.
-// Parse takes what the text uses from the budget. If only the lenient parser can read the text, tolerated is the first
-// place that the standard parser refuses.
-func Parse(text []byte, budget *Budget) (documents []*yaml.Node, tolerated *Error, err error) {
+// Parse takes what the text uses from the budget.
+func Parse(text []byte, budget *Budget) (documents []*yaml.Node, err error) {
+	return ParseOr(nil, text, budget)
+}
+
+// ParseOr is like Parse, for a file of a program that accepts more than valid YAML. load parses as that program does.
+func ParseOr(load func([]byte) ([]*yaml.Node, error), text []byte, budget *Budget) (documents []*yaml.Node, err error) {
+	if err := files.CheckText(text); err != nil {
+		return nil, &Error{Line: lineNumberAt(text, bytes.IndexByte(text, 0)), Column: 1, Problem: err.Error()}
+	}
 	if json.Valid(text) && utf8.Valid(text) {
-		documents, err = parseJSON(text, budget.values)
-		return documents, nil, err
+		return parseJSON(text, budget.values)
 	}
 	if err := checkEstimatedValueCount(text, budget.values); err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 
 	c := checker{budget: budget, notUTF8: !utf8.Valid(text)}
@@ -58,25 +70,24 @@ func Parse(text []byte, budget *Budget) (documents []*yaml.Node, tolerated *Erro
 	documents, err = loadStrict(text)
 	if err != nil {
 		e := explainSyntaxError(err, text)
-		if !strings.HasPrefix(e.Problem, "not valid YAML") {
-			return nil, nil, e
+		if load == nil || !strings.HasPrefix(e.Problem, "not valid YAML") {
+			return nil, e
 		}
-		if documents, err = loadLenient(text); err != nil {
-			return nil, nil, e
+		if documents, err = load(text); err != nil {
+			return nil, e
 		}
-		tolerated = e
 	}
 
 	for _, document := range documents {
 		if err := c.checkTreeLimits(document.Content[0], nil, 0); err != nil {
-			return nil, nil, err
+			return nil, err
 		}
 	}
 
 	documents = slices.DeleteFunc(documents, func(d *yaml.Node) bool {
 		return d.Content[0].Tag == "!!null" && d.Content[0].Value == ""
 	})
-	return documents, tolerated, nil
+	return documents, nil
 }
 
 func loadStrict(text []byte) (documents []*yaml.Node, err error) {
@@ -104,12 +115,16 @@ func explainSyntaxError(err error, text []byte) *Error {
 		Line:    max(1, cause.Mark.Line),
 		Column:  max(1, cause.Mark.Column),
 		Problem: "not valid YAML: " + cause.Message,
-		Hint:    "",
+		Hint:    "close each [ and {, check the indentation, and write text that has punctuation in single quotes",
+	}
+	if strings.Contains(cause.Message, "unknown anchor") { // the library repeats the text, which may be a secret
+		e.Problem = "not valid YAML: unknown anchor"
 	}
 
 	if cause.Stage == yaml.ReaderStage { // the reader knows no lines
 		at := bytes.IndexFunc(text, isForbiddenControlChar)
 		e.Line = lineNumberAt(text, max(0, at))
+		e.Hint = "remove the invisible character from this line"
 	}
 
 	if last := lineNumberAt(text, len(bytes.TrimRight(text, "\n"))); e.Line > last &&
@@ -122,15 +137,13 @@ func explainSyntaxError(err error, text []byte) *Error {
 		}
 	}
 
-	var previous []byte
-	for range e.Line - 1 {
-		previous, text, _ = bytes.Cut(text, []byte("\n"))
-	}
-
-	line, _, _ := bytes.Cut(text, []byte("\n"))
+	previous := lineAt(text, e.Line-1)
+	line := lineAt(text, e.Line)
 	switch {
 	case strings.Contains(cause.Message, "exceeded max depth"):
 		return tooDeepError(e.Line, e.Column)
+	case strings.Contains(cause.Message, "escape"), strings.Contains(cause.Message, "hex"):
+		e.Hint = BackslashHint
 	case bytes.HasPrefix(bytes.TrimLeft(line, " "), []byte("\t")):
 		e.Hint = "indent with spaces, not with tabs"
 	case bytes.HasPrefix(line, []byte("```")):
@@ -141,11 +154,24 @@ func explainSyntaxError(err error, text []byte) *Error {
 		e.Hint = "inside [ ] and { }, write a value with ${NAME} in quotes"
 	case strings.Contains(cause.Message, "unknown anchor"), strings.Contains(cause.ContextMsg, "alias"):
 		e.Hint = "define the anchor before its alias, or write text that begins with * in quotes"
+	case bytes.Contains(lineAt(text, cause.ContextMark.Line), []byte(`\"`)): // as in "C:\"
+		e.Hint = BackslashHint
 	case cause.ContextMark.Line > 0 && cause.ContextMark.Line != e.Line:
-		e.Hint = fmt.Sprintf("the value begins in line %d", cause.ContextMark.Line)
+		e.Hint = fmt.Sprintf("the value begins in line %d: %s", cause.ContextMark.Line, e.Hint)
 	}
 
 	return e
+}
+
+// lineAt returns the line with a number, or nil.
+func lineAt(text []byte, number int) []byte {
+	for line := range bytes.Lines(text) {
+		number--
+		if number == 0 {
+			return line
+		}
+	}
+	return nil
 }
 
 func isForbiddenControlChar(r rune) bool {

@@ -19,14 +19,14 @@ var mistakes = map[string]string{
 
 func TestErrorsNamePlaceAndCause(t *testing.T) {
 	for text, want := range mistakes {
-		if _, _, err := Parse([]byte(text), NewBudget(100)); !strings.Contains(fmt.Sprint(err), want) {
+		if _, err := Parse([]byte(text), NewBudget(100)); !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("Parse(%q): got the error %v, want %q", text, err, want)
 		}
 	}
 }
 
 func TestJSON(t *testing.T) {
-	documents, _, err := Parse([]byte("{\n\t\"é\": \"\\ud83d\\ude00\"\n}"), NewBudget(100))
+	documents, err := Parse([]byte("{\n\t\"é\": \"\\ud83d\\ude00\"\n}"), NewBudget(100))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -44,9 +44,8 @@ func FuzzParse(f *testing.F) {
 	f.Add([]byte(`{"a": [1, 1e999, null, {}]}`))
 	f.Add([]byte("a: *x\nb: &x\n- ? c\n- {d, e: [f:1]}\n- |\n  g"))
 	f.Fuzz(func(t *testing.T, text []byte) {
-		ParseLegacy(text, NewBudget(1000)) // must not panic
 		var e *Error
-		if _, _, err := Parse(text, NewBudget(1000)); err != nil && (!errors.As(err, &e) || e.Line < 1) {
+		if _, err := Parse(text, NewBudget(1000)); err != nil && (!errors.As(err, &e) || e.Line < 1) {
 			t.Errorf("Parse(%q): got %v, want an *Error with a line", text, err)
 		}
 	})

@@ -13,15 +13,14 @@ import (
 
 func TestText(t *testing.T) {
 	for in, want := range map[string]string{
-		"":                              "",
-		"a":                             "a",
-		"\ufeffa\n\ufeffb\n":            "a\nb\n",
-		"a\rb\r":                        "a\nb\n",
-		"a\rb\n":                        "a\rb\n",
-		"a\r\r\n":                       "a\n",
-		"p\xe4ss":                       "p\xe4ss",
-		"\xff\xfe\x00\x00a\x00\x00\x00": "a",
-		"\x00\x00\xfe\xff\x00\x00\x00a": "a",
+		"":                   "",
+		"a":                  "a",
+		"\ufeffa\n\ufeffb\n": "a\nb\n",
+		"a\rb\r":             "a\nb\n",
+		"a\rb\n":             "a\nb\n",
+		"a\r\r\n":            "a\n",
+		"p\xe4ss":            "p\xe4ss",
+		"\ufeffp\xe4ss":      "p\xe4ss",
 	} {
 		if got := Text([]byte(in)); string(got) != want {
 			t.Errorf("%q gives %q, want %q", in, got, want)
@@ -29,10 +28,18 @@ func TestText(t *testing.T) {
 	}
 }
 
+func TestOtherEncodingsAreRefused(t *testing.T) {
+	for name, form := range filestest.RefusedForms("secret\n") {
+		if got, err := ReadAllText(bytes.NewReader(form)); err == nil || !strings.Contains(err.Error(), "as UTF-8") {
+			t.Errorf("%s: got %q and %v, want the advice to save it as UTF-8", name, got, err)
+		}
+	}
+}
+
 func TestTextReaderKeepsAnEarlyError(t *testing.T) {
-	got, err := io.ReadAll(NewTextReader(iotest.TimeoutReader(strings.NewReader("ab"))))
-	if string(got) != "ab" || !errors.Is(err, iotest.ErrTimeout) {
-		t.Errorf("ReadAll: got %q, %v, want \"ab\" and ErrTimeout", got, err)
+	got, err := io.ReadAll(NewTextReader(iotest.TimeoutReader(strings.NewReader("abc"))))
+	if string(got) != "abc" || !errors.Is(err, iotest.ErrTimeout) {
+		t.Errorf("ReadAll: got %q, %v, want \"abc\" and ErrTimeout", got, err)
 	}
 }
 

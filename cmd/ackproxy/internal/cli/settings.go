@@ -12,7 +12,6 @@ import (
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
-	"github.com/ackproxy/ackproxy/internal/settings"
 )
 
 // settingFlags lists the flags of run that set a setting.
@@ -118,16 +117,6 @@ func EnvironmentHelp() string {
 func PrintWarnings(w io.Writer, r config.Report) {
 	for _, p := range r.Warnings {
 		fmt.Fprintln(w, "warning: "+p.String())
-	}
-}
-
-// PrintSyntaxWarnings prints those warnings that are about the YAML of a file. It is for commands that use only a part
-// of the settings. A command may load its file several times, and gets each warning once.
-func PrintSyntaxWarnings(cmd *cobra.Command, warnings []config.Problem) {
-	for _, w := range warnings {
-		if w.Key == settings.SyntaxKey {
-			warnOnce(cmd, w.String())
-		}
 	}
 }
 

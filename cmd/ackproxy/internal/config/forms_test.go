@@ -11,17 +11,17 @@ import (
 )
 
 func TestFormsOfAFile(t *testing.T) {
-	const clean = "upstream:\n  bootstrap: [a:1, b:2]\nstate:\n  dir: é a\tb\n"
+	const clean = "upstream:\n  bootstrap: [a:1, b:2]\nstate:\n  dir: é a b\n"
 	want, _ := load(t, clean, Sources{})
-	if want.State.Dir != "é a\tb" {
-		t.Fatalf("state.dir: got %q, want %q", want.State.Dir, "é a\tb")
+	if want.State.Dir != "é a b" {
+		t.Fatalf("state.dir: got %q, want %q", want.State.Dir, "é a b")
 	}
 
 	for _, text := range []string{
 		clean, "%YAML 1.2\n---\n" + clean + "...\n", "---\n" + clean + "---\n# end", "# caf\xe9\n" + clean,
-		"state:\n    dir:   \"é\n      a\tb\"  \n\nupstream:\n    bootstrap: a:1, b:2,",
-		"state: {dir: é a\tb}\nupstream:\n bootstrap:\n - PLAINTEXT://a:1,PLAINTEXT://b:2\n",
-		"{\n\t\"upstream\":{\"bootstrap\":\"a:1 b:2\"},\n\t\"state\":{\"dir\":\"\\u00e9 a\\tb\"}}",
+		"state:\n    dir:   \"é\n      a b\"  \n\nupstream:\n    bootstrap: a:1, b:2,",
+		"state: {dir: é a b}\nupstream:\n bootstrap:\n - PLAINTEXT://a:1,PLAINTEXT://b:2\n",
+		"{\n\t\"upstream\":{\"bootstrap\":\"a:1 b:2\"},\n\t\"state\":{\"dir\":\"\\u00e9 a b\"}}",
 	} {
 		for name, form := range filestest.Forms(text) {
 			if got, r := load(t, string(form), Sources{}); !reflect.DeepEqual(got, want) || len(r.Problems) > 0 {

@@ -109,7 +109,7 @@ func splitJSON(text []byte) []document {
 
 // parseNodes returns the nodes of the document, with comments and styles. It returns nil if the document is empty.
 func (d *document) parseNodes(budget *yamltree.Budget) (*yaml.Node, error) {
-	nodes, _, err := yamltree.Parse(d.text, budget) // what only the parser of Kubernetes reads is a good manifest
+	nodes, err := yamltree.ParseOr(loadLenient, d.text, budget) // what kubectl reads is a good manifest
 	var bad *yamltree.Error
 	switch {
 	case errors.As(err, &bad):

@@ -142,7 +142,7 @@ func (r *reader) readBootstrapServers() (addresses []string, line int) {
 
 	brokers, err := settings.ParseBrokers(list...)
 	if err != nil {
-		r.addError(key, "is not a list of brokers", "write HOST:PORT,HOST:PORT")
+		r.addError(key, "is not a list of brokers", "write HOST:PORT,HOST:PORT, without quotes")
 	}
 
 	// Text from the next line can pass for host names. The brokers before it still serve.

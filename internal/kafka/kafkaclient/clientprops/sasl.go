@@ -3,6 +3,8 @@ package clientprops
 import (
 	"cmp"
 	"strings"
+
+	"github.com/ackproxy/ackproxy/internal/settings"
 )
 
 // SASL has the credentials of a file: a username and a password, or else OAuth, or else IAM.
@@ -91,6 +93,10 @@ func (r *reader) readPassword(mechanism string) *SASL {
 	}
 
 	r.refuseJoinedSetting(cmp.Or(r.firstKeyWithValue(keyJAAS), "sasl.username"), s.Username, joinedToName)
+	if settings.CheckName(s.Username) != nil {
+		r.addError(key, "the username has a control character, because a backslash begins an escape",
+			`in `+keyJAAS+`, write a backslash as \\\\`)
+	}
 	if s.Username == "" || s.Password == "" {
 		r.addError(cmp.Or(key, keyProtocol), "SASL needs a username and a password",
 			r.orYAML("put both into sasl.jaas.config, or into sasl.username and sasl.password", passwordYAML))

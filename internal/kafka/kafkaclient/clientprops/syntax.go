@@ -7,6 +7,7 @@ import (
 
 	"github.com/magiconair/properties"
 
+	"github.com/ackproxy/ackproxy/internal/settings"
 	"github.com/ackproxy/ackproxy/internal/util/files"
 )
 
@@ -29,9 +30,15 @@ type property struct {
 // parseProperties splits a file into properties. The last value of a key counts. Java's files have escapes and
 // continuation lines. In librdkafka's files, as kcat reads them, a backslash is an ordinary character.
 func (r *reader) parseProperties(data []byte) {
-	text := string(files.Text(data))
+	decoded := files.Text(data)
+	if err := files.CheckText(decoded); err != nil {
+		r.addError("", err.Error(), "")
+		return
+	}
+
+	text := string(decoded)
 	forLibrdkafka := librdkafkaKey.MatchString(text) && !javaKey.MatchString(text)
-	wasUnicode := files.IsUTF16Or32(data)
+	wasUnicode := files.IsUTF16(data)
 	lines := strings.Split(text, "\n")
 	for i := 0; i < len(lines); i++ {
 		number := i + 1
@@ -103,6 +110,9 @@ func (r *reader) addJavaLine(line string, number int, wasUnicode bool) {
 
 	value, _ := parsed.Get(key)
 	r.setConnectionProperty(key, value, number)
+	if strings.HasSuffix(key, ".location") && settings.CheckName(r.properties[key].value) != nil {
+		r.addError(key, "has a control character, because a backslash begins an escape", `write a backslash as \\`)
+	}
 }
 
 var connectionKey = regexp.MustCompile(

@@ -5,6 +5,8 @@ import (
 	"runtime"
 	"strings"
 	"testing"
+
+	"github.com/ackproxy/ackproxy/internal/util/files/filestest"
 )
 
 // continuedPassword returns a file whose password has one x on each of its lines.
@@ -54,5 +56,38 @@ func BenchmarkContinuedLines(b *testing.B) {
 				Parse("f", text, Overrides{})
 			}
 		})
+	}
+}
+
+const savedFile = "bootstrap.servers=a:1\nsecurity.protocol=SASL_SSL\nsasl.mechanism=PLAIN\n" +
+	"sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required \\\n" +
+	`  username="CORP\\\\tom" password="SECRET";` + "\n"
+
+func TestSavedFormsOfAFile(t *testing.T) {
+	forms := filestest.Forms(savedFile)
+	forms["CR"] = []byte(strings.ReplaceAll(savedFile, "\n", "\r"))
+	forms["CR in one line"] = []byte(strings.Replace(savedFile, "\n", "\r", 1))
+	for name, form := range forms {
+		file, mistakes, _ := Parse("file", form, Overrides{})
+		if len(mistakes) > 0 || file.TLS == nil || file.SASL == nil || file.SASL.Username != `CORP\tom` {
+			t.Errorf(`%s: got %+v and %v, want TLS and the user CORP\tom`, name, file, mistakes)
+		}
+	}
+}
+
+func TestMisreadableFileIsRefused(t *testing.T) {
+	adviceByFile := map[string]string{
+		strings.Replace(savedFile, `\\\\`, `\\`, 1):           `as \\\\`,
+		savedFile + `ssl.truststore.location=C:\temp\new.jks`: `as \\`,
+	}
+	for _, form := range filestest.RefusedForms(savedFile) {
+		adviceByFile[string(form)] = "save the file as UTF-8"
+	}
+
+	for text, advice := range adviceByFile {
+		_, mistakes, _ := Parse("file", []byte(text), Overrides{})
+		if got := fmt.Sprint(mistakes); !strings.Contains(got, advice) || strings.Contains(got, "SECRET") {
+			t.Errorf("%q: got %s, want %q and no password", text, got, advice)
+		}
 	}
 }

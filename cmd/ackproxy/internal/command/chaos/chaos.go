@@ -100,7 +100,6 @@ func readScenario(
 		check(s, m)
 	}
 
-	cli.PrintSyntaxWarnings(cmd, config.ProblemsIn(name, m.Warnings))
 	for _, problem := range config.ProblemsIn(term.Visible(name), m.All) {
 		fmt.Fprintln(cmd.ErrOrStderr(), problem)
 	}

@@ -88,7 +88,6 @@ func loadPolicies(cmd *cobra.Command, file string, skipPluginFiles bool) (config
 	}
 
 	c, report := config.Load(s)
-	cli.PrintSyntaxWarnings(cmd, report.Warnings)
 	refused := false
 	for _, p := range report.Problems {
 		if skipPluginFiles && cli.PluginFileKeys.MatchString(p.Key) {

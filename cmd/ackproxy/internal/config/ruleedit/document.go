@@ -171,7 +171,7 @@ func findRuleList(text string, ruleCount int) (l ruleList, found bool) {
 func isJSON(text string) bool { return json.Valid([]byte(strings.TrimPrefix(text, byteOrderMark))) }
 
 func parseNode(text string) (*yaml.Node, error) {
-	documents, _, err := yamltree.Parse(files.Text([]byte(text)), yamltree.NewBudget(maxValues))
+	documents, err := yamltree.Parse(files.Text([]byte(text)), yamltree.NewBudget(maxValues))
 	if err != nil {
 		return nil, err
 	}

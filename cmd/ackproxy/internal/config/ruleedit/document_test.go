@@ -67,7 +67,7 @@ func must[T any](t *testing.T) func(T, error) T {
 func TestPauseAndResumeLeaveNoTrace(t *testing.T) {
 	until := time.Date(2100, 1, 5, 9, 30, 0, 0, time.UTC)
 	one := must[*Entry](t)((&Pause{
-		Group:       "a\"}, #\\ ü\n",
+		Group:       "a\"}, #\\ ü",
 		Until:       until,
 		Note:        "it's #1: [x]",
 		NoSlowStart: true,

@@ -1,4 +1,4 @@
-package yamltree
+package inject
 
 import (
 	"bytes"
