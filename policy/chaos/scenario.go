@@ -12,7 +12,7 @@ import (
 // Scenario is a rules file. Process, Traffic and Expect are used only by "ackproxy chaos test", which starts the
 // consumer.
 type Scenario struct {
-	About   string  `yaml:"about" help:"what the scenario shows, in one sentence"`
+	About   string  `yaml:"about" controls:"ok" help:"what the scenario shows, in one sentence"`
 	Seed    int     `yaml:"seed" default:"1" help:"seed for everything random: the same seed and the same requests give the same faults"`
 	Rules   []Rule  `yaml:"rules" help:"each rule is a fault: which requests it affects, how often, and what happens"`
 	Protect Protect `yaml:"protect"`

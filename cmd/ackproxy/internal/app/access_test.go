@@ -37,6 +37,10 @@ func TestPageUsesOnlyAnAccessToTheUpstream(t *testing.T) {
 	} {
 		a := &App{config: EmbeddedConfig([]string{"kafka:9092"}, nil)}
 		a.config.Policies, a.config.Audit.Sinks = c.policies, c.sinks
+		if err := a.config.ParsePolicies(); err != nil {
+			t.Fatal(err)
+		}
+
 		got := "no access"
 		if cluster := a.config.UpstreamAccess(); cluster != nil {
 			got = cmp.Or(cluster.SASL, &kafkaclient.SASL{Username: "no login"}).Username

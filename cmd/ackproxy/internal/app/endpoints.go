@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
-	"github.com/ackproxy/ackproxy/internal/settings"
 	"github.com/ackproxy/ackproxy/internal/settings/pattern"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/endpoints"
@@ -19,9 +18,8 @@ import (
 // warnEndpoints warns about rules that tell clients an address where the proxy does not listen, or not on all their
 // connections.
 func warnEndpoints(p *config.Policy, c *config.Config) error {
-	parsed, _ := settings.ReadOptional[endpoints.Config](p.Config) // checkEndpoints has reported the errors
 	var all []error
-	for i, r := range parsed.Rules {
+	for i, r := range p.Settings().Endpoints.Rules {
 		all = append(all, warnOfRegexpsInRule(i, map[string][]pattern.Pattern{
 			"principal": r.Match.Principal, "listener": r.Match.Listener, "client_id": r.Match.ClientID,
 		}))

@@ -15,7 +15,7 @@ func TestEndpointsThatAreNotServed(t *testing.T) {
 		"nodes: {1: 127.0.0.1:19101}":       false,
 		"nodes: {1: 127.0.0.1:19102}":       true,
 	} {
-		p := &config.Policy{Config: []byte("rules: [{" + rule + "}]")}
+		p := parsedPolicy(t, config.Policy{Builtin: "endpoints", Config: []byte("rules: [{" + rule + "}]")})
 		if err, warning := checkEndpoints(p, nil),
 			warnEndpoints(p, new(config.Defaults())); err != nil || (warning != nil) != warns {
 			t.Errorf("%s: got error %v and warning %v; want no error, and a warning: %t", rule, err, warning, warns)
@@ -31,9 +31,21 @@ func TestEndpointsThatDependOnTheListener(t *testing.T) {
 		`[bootstrap, "broker-*"]`: false,
 		`"*"`:                     false,
 	} {
-		p := &config.Policy{Config: []byte("rules: [{advertise: localhost, match: {listener: " + listener + "}}]")}
+		text := "rules: [{advertise: localhost, match: {listener: " + listener + "}}]"
+		p := parsedPolicy(t, config.Policy{Builtin: "endpoints", Config: []byte(text)})
 		if warning := warnEndpoints(p, new(config.Defaults())); (warning != nil) != warns {
 			t.Errorf("%s: got warning %v, want one: %t", listener, warning, warns)
 		}
 	}
+}
+
+// parsedPolicy returns a policy as config.Load leaves it.
+func parsedPolicy(t *testing.T, p config.Policy) *config.Policy {
+	t.Helper()
+	c := config.Defaults()
+	c.Policies = []config.Policy{p}
+	if err := c.ParsePolicies(); err != nil {
+		t.Fatal(err)
+	}
+	return &c.Policies[0]
 }

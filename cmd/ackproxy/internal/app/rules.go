@@ -18,14 +18,14 @@ import (
 )
 
 func checkRules(p *config.Policy, _ *config.Config) error {
-	_, found := rules.ParseConfig(p.Config)
-	return found.Err()
+	return p.Settings().Err
 }
 
 func warnRules(p *config.Policy, proxy *config.Config) error {
-	c, found := rules.ParseConfig(p.Config)
-	if len(found.All) == 0 && !p.DryRun {
-		rules.WarnOfLosses(c.Rules, proxy.DLQSupport(), found)
+	found := p.Settings().RuleMistakes
+	found.Warnings = slices.Clone(found.Warnings)
+	if !p.DryRun {
+		rules.WarnOfLosses(p.Settings().Rules.Rules, proxy.DLQSupport(), &found)
 	}
 	return (&settings.Mistakes{All: found.Warnings}).Err()
 }

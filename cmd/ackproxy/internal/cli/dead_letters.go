@@ -57,8 +57,8 @@ func (f *From) DeadLetterClusters(cmd *cobra.Command, sourceFile string) ([]open
 		if p.Implementation() != "dlq" {
 			continue
 		}
-		parsed, err := dlq.ParseWithUpstream(p.Config, c.Upstream.Client())
-		if err != nil {
+		parsed := p.Settings().DLQ
+		if err := p.Settings().Err; err != nil {
 			return nil, UsageErrorf("policy %s: %w", p.Name, err)
 		}
 		for _, cluster := range append(slices.Collect(maps.Values(parsed.Clusters)), parsed.Cluster) {

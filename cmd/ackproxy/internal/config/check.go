@@ -128,8 +128,7 @@ func (l *loader) checkSinks() {
 
 	for i, p := range l.config.Policies {
 		if p.Implementation() == "audit" && !l.hasProblemUnder(policySettingPath(i, "config")) {
-			sinks, _ := audit.ReadConfig(p.Config) // checkPolicies reports the errors
-			add(sinks, policySettingPath(i, "config.sinks"))
+			add(p.settings.Audit.Sinks, policySettingPath(i, "config.sinks"))
 		}
 	}
 

@@ -29,7 +29,7 @@ type Config struct {
 	Memory      Memory      `yaml:"-"`
 
 	Rules       string `yaml:"rules" expand:"path" help:"rules file, whose rules change or delay acknowledgements, or limit deliveries; it adds a policy named rules, before dlq"`
-	ExtraPolicy string `yaml:"extra_policy" help:"an additional policy, for use in an environment variable: an entry of policies on one line, or none. It runs last. If policies already has the same builtin, that policy runs instead, and inherits the payload setting"`
+	ExtraPolicy string `yaml:"extra_policy" controls:"ok" help:"an additional policy, for use in an environment variable: an entry of policies on one line, or none. It runs last. If policies already has the same builtin, that policy runs instead, and inherits the payload setting"`
 }
 
 // Chaos says whether faults may be injected. Only flags can set it.
@@ -97,6 +97,8 @@ type Policy struct {
 	Timeout   time.Duration   `yaml:"timeout" help:"how long a decision may take; the default is what the policy declares"`
 	DryRun    bool            `yaml:"dry_run" help:"for rules or a plugin: change nothing, even if the policy fails, and record in the audit log what the policy would have done"`
 	Config    json.RawMessage `yaml:"config" help:"settings of the policy"`
+
+	settings PolicySettings // Config in parsed form; plugins and checksums need the JSON
 }
 
 // Plugin is a policy in a program of its own.
@@ -104,7 +106,7 @@ type Plugin struct {
 	Stock     string       `yaml:"stock" one:"audit,dlq,endpoints" help:"run a built-in policy in a separate process, from the ackproxy binary itself; it needs no path and no sha256"`
 	Path      string       `yaml:"path" expand:"path" help:"absolute path of the plugin's executable, which only root or ackproxy's user may write to"`
 	SHA256    string       `yaml:"sha256" help:"SHA-256 of the executable, as sha256sum prints it"`
-	Args      []string     `yaml:"args" help:"arguments for the plugin"`
+	Args      []string     `yaml:"args" controls:"ok" help:"arguments for the plugin"`
 	Files     []PluginFile `yaml:"files" help:"other files with code, such as the script for an interpreter"`
 	Env       []string     `yaml:"env" help:"names of environment variables to pass to the plugin; it also gets PATH, LANG, LC_ALL, TZ and TMPDIR"`
 	SocketDir string       `yaml:"socket_dir" expand:"path" help:"absolute path for sockets; by default the directory for temporary files, or else the working directory or state.dir"`
@@ -124,7 +126,7 @@ type Audit struct {
 	DeliveryLimit   int            `yaml:"delivery_limit" default:"5" min:"2" max:"32767" help:"delivery limit to assume for a group if neither the brokers nor delivery_limits give one; a higher delivery count that is seen replaces it"`
 	DeliveryLimits  map[string]int `yaml:"delivery_limits" default:"" min:"2" max:"32767" help:"share.delivery.count.limit by group, for when no dlq policy can read it from the brokers"`
 
-	ExtraSink string        `yaml:"extra_sink" help:"an additional sink, for use in an environment variable: a value as for --audit, or an entry of sinks on one line"`
+	ExtraSink string        `yaml:"extra_sink" controls:"ok" help:"an additional sink, for use in an environment variable: a value as for --audit, or an entry of sinks on one line"`
 	Stdout    string        `yaml:"stdout" default:"all" one:"all,unsent" help:"which audit events go to standard output when there is a kafka sink, and sinks does not list stdout: unsent replaces the default sink, and prints only the events that could not be sent at shutdown"`
 	Format    string        `yaml:"format" default:"original" one:"original,envelope" help:"format of audit events on standard output: envelope is safe in a search index that other applications share. Files and topics always get the original"`
 	Instance  string        `yaml:"instance" expand:"text" help:"name of this proxy in the audit log; the default is the name of the host or pod"`

@@ -147,7 +147,7 @@ func (l *loader) readBudgets(useDefaults bool) *budgets {
 		}
 
 		d := dlqBudgets{policy: p, written: map[string]json.RawMessage{}}
-		d.config, _ = dlq.ParseWithUpstream(p.Config, l.config.Upstream.Client()) // checkPolicies has found no error
+		d.config = p.settings.DLQ
 		if len(p.Config) > 0 && string(p.Config) != "null" {
 			_ = json.Unmarshal(p.Config, &d.written) // it has just been parsed
 		}
@@ -209,7 +209,8 @@ func (l *loader) fitBudgetsToMemory(limit MemoryLimit) {
 
 		d.written["memory"] = json.RawMessage(fmt.Sprint(m.recordIfLowered(d.memory, c.Memory)))
 		d.written["max_record"] = json.RawMessage(fmt.Sprint(m.recordIfLowered(d.maxRecord, c.MaxRecord)))
-		d.policy.Config, _ = json.Marshal(d.written) // all values are JSON
+		lowered, _ := json.Marshal(d.written) // all values are JSON
+		d.policy.SetConfig(lowered)
 
 		if refetches && c.Source != nil && d.policy.Timeout == 0 {
 			d.policy.Timeout = c.Budget + refetchTime

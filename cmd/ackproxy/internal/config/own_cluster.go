@@ -6,7 +6,6 @@ import (
 
 	"github.com/ackproxy/ackproxy/internal/kafka/kafkaclient"
 	"github.com/ackproxy/ackproxy/policy/audit"
-	"github.com/ackproxy/ackproxy/policy/dlq"
 )
 
 // UpstreamAccess returns the settings with which ackproxy itself reaches the upstream, or nil if it has no connection
@@ -34,7 +33,7 @@ func (c *Config) internalClientClusters() (all []kafkaclient.Cluster) {
 		if p.Origin() != "dlq" {
 			continue
 		}
-		parsed, _ := dlq.ParseWithUpstream(p.Config, upstream) // a policy with errors has no addresses
+		parsed := p.settings.DLQ // a policy with errors has no addresses
 		if parsed.Source != nil {
 			all = append(all, kafkaclient.Cluster(*parsed.Source))
 		}
@@ -68,11 +67,7 @@ func (c *Config) OwnCertificates(more ...kafkaclient.Cluster) (all []kafkaclient
 // auditPolicyClusters returns the clusters of the Kafka sinks of the audit policies.
 func (c *Config) auditPolicyClusters() (all []kafkaclient.Cluster) {
 	for _, p := range c.Policies {
-		if p.Origin() != "audit" {
-			continue
-		}
-		sinks, _ := audit.ReadConfig(p.Config) // it was checked when it was loaded
-		for _, s := range sinks {
+		for _, s := range p.settings.Audit.Sinks {
 			if s.Type == audit.Kafka {
 				all = append(all, *s.Resolve(c.Upstream.Client()).Cluster)
 			}
@@ -84,10 +79,7 @@ func (c *Config) auditPolicyClusters() (all []kafkaclient.Cluster) {
 // additionalDLQClusters returns the additional clusters of the DLQ policies.
 func (c *Config) additionalDLQClusters() (all []kafkaclient.Cluster) {
 	for _, p := range c.Policies {
-		if p.Origin() != "dlq" {
-			continue
-		}
-		parsed, _ := dlq.ParseWithUpstream(p.Config, c.Upstream.Client()) // a policy with errors has no clusters
+		parsed := p.settings.DLQ
 		for _, name := range slices.Sorted(maps.Keys(parsed.Clusters)) {
 			all = append(all, kafkaclient.Cluster(parsed.Clusters[name]))
 		}

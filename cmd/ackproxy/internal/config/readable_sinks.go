@@ -9,8 +9,7 @@ func (c *Config) SinksForReaders() []audit.Sink {
 	}
 	for _, p := range c.Policies {
 		if p.Implementation() == "audit" {
-			sinks, _ := audit.ReadConfig(p.Config) // it was checked when it was loaded
-			return sinks
+			return p.settings.Audit.Sinks
 		}
 	}
 	return nil

@@ -38,6 +38,9 @@ func ReadStockSettings(sent []byte) (s StockSettings, err error) {
 	if json.Unmarshal(sent, &encoded) != nil {
 		return s, errors.New("write plugin: {stock: NAME}, without a path")
 	}
-	err = gob.NewDecoder(bytes.NewReader(encoded)).Decode(&s)
+	if err := gob.NewDecoder(bytes.NewReader(encoded)).Decode(&s); err != nil {
+		return s, err
+	}
+	err = s.Proxy.ParsePolicies() // only their JSON was sent
 	return s, err
 }

@@ -120,8 +120,8 @@ func (f *dlqFlags) findLocation(cmd *cobra.Command) (dlqLocation, error) {
 		return dlqLocation{}, err
 	}
 
-	parsed, err := dlq.ParseWithUpstream(p.Config, c.Upstream.Client())
-	if err != nil {
+	parsed := p.Settings().DLQ
+	if err := p.Settings().Err; err != nil {
 		return dlqLocation{}, cli.UsageErrorf("policy %s: %w", p.Name, err)
 	}
 

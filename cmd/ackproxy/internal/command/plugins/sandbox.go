@@ -48,7 +48,7 @@ func sandboxStockPlugin(p config.Policy, b *broker, dir string) (config.Policy, 
 		}
 	}
 
-	var err error
-	p.Config, err = json.Marshal(settings)
+	text, err := json.Marshal(settings)
+	p.SetConfig(text)
 	return p, err
 }

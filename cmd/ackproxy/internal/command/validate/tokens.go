@@ -14,7 +14,6 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
 	"github.com/ackproxy/ackproxy/internal/kafka/kafkaclient"
 	"github.com/ackproxy/ackproxy/policy/audit"
-	"github.com/ackproxy/ackproxy/policy/dlq"
 )
 
 // tokenReport names the subject of OAuth tokens. ACLs need it, and many providers make up a UUID for it.
@@ -37,7 +36,7 @@ func clustersOfProxy(c config.Config) (all []namedCluster) {
 			continue
 		}
 
-		parsed, _ := dlq.ParseWithUpstream(p.Config, upstream) // it was checked when it was loaded
+		parsed := p.Settings().DLQ
 		name := "policy " + p.Name
 		all = append(all, namedCluster{name: name, cluster: kafkaclient.Cluster(parsed.Cluster)})
 		if parsed.Source != nil {
