@@ -33,7 +33,7 @@ func TestEachCommandRefusesInvalidYAML(t *testing.T) {
 		"plugins list -c CONFIG":                        "CONFIG:2:",
 		"dlq inspect -c CONFIG":                         "CONFIG:2:",
 		"explain orders --key a -c CONFIG LOG":          "CONFIG:2:",
-		"dlq inspect --upstream BROKER --source SOURCE": "SOURCE:3:",
+		"dlq inspect --upstream BROKER --source SOURCE": "SOURCE:4:",
 	} {
 		r := clitest.InProcess(t, strings.Fields(files.Replace(command))...)
 		if r.Status == 0 || !strings.Contains(r.Err+r.Out, "not valid YAML") ||

@@ -111,10 +111,14 @@ func newPlainTextReader(in io.Reader) (io.ReadCloser, error) {
 	text := bufio.NewReader(plain)
 	_ = skipLeadingZeroBytes(text) // a file or a decompressor repeats its error at the next read
 
+	var converted io.Reader = text
+	if start, _ := text.Peek(2); string(start) != `{"` { // as ackproxy writes it, a log is spared the copy
+		converted = files.NewTextReader(text)
+	}
 	return struct {
 		io.Reader
 		io.Closer
-	}{Reader: files.NewTextReader(text), Closer: plain}, nil
+	}{Reader: converted, Closer: plain}, nil
 }
 
 // skipLeadingZeroBytes is trimLeadingZeroBytes for a stream. The hole that copytruncate leaves is as large as the file
