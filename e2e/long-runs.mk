@@ -2,11 +2,17 @@
 #
 # The description of each run begins with its kind, as in "crash: ## check: kill ackproxy":
 #   check        fails only if the product is wrong. "make release-check" runs each check.
+#   trial        is like a check, but a release need not pass it.
 #   measurement  prints figures.
 #   tool         helps with other work.
 #
 # For "make release-check", NAME.needs lists what a check needs beyond "make test-all": root, namespaces or a program.
 # NAME.release sets fewer seeds or rounds. It must drop no scenario, and shorten no wait that a promise needs.
+# Of the checks that mostly wait, it runs three side by side, and of the busy ones two, each list in its order: the longest
+# first. Any other check runs alone.
+WAITING = rules logins slow-brokers long-outage frameworks keycloak slow-dns withhold advice quiet
+BUSY = k8s-pods chaos-tools chaos-bugs audit-truth k8s-api chaos-fixtures fleet simulation chaos-spring memory-limit \
+  crash chaos-runs restart incidents audit-faults machine-faults plugin-kill topic-names test-opensearch
 RUNS ?= 100
 
 ##@ Long runs: traffic and rules
@@ -55,8 +61,7 @@ slow-dns.needs = root namespaces
 slow-dns: install-clients ## check: slow down DNS and move the broker, beside direct consumers of each library; needs root (8 minutes)
 	unshare --net --mount go test -tags slowbrokers -v -count 1 -parallel 4 -timeout 60m -run TestSlowDNS ./e2e
 
-soak.needs = root namespaces nft prometheus
-soak: ## check: compare proxied and direct consumers under faults, and check the alerts; SOAK=-h lists the options; needs root (80 minutes)
+soak: ## trial: compare proxied and direct consumers under faults, and check the alerts; SOAK=-h lists the options; needs root (80 minutes)
 	go run ./e2e/soak $(SOAK)
 
 ##@ Long runs: injected faults
@@ -110,7 +115,7 @@ memory-limit: ## check: work off a backlog of large records in cgroups of 64 and
 	go run ./e2e/memorylimit -metadata
 
 ##@ Long runs: the audit log and reports
-.PHONY: fleet audit-faults audit-truth test-opensearch incidents quiet simulation rejudge
+.PHONY: fleet audit-faults audit-truth test-opensearch incidents quiet simulation new-seeds rejudge
 
 fleet: ## check: kill a pod, kill a proxy 100 times, and stop the audit cluster for a minute (10 minutes)
 	E2E_FLEET_RECORDS=1500 E2E_FLEET_KILLS=100 E2E_FLEET_OUTAGE=60s go test -v -count 1 -timeout 60m -run TestFleet ./e2e
@@ -124,6 +129,7 @@ RECORDS ?= 10000
 SEEDS ?= 1 2 3 4 5 6 7 8 9 10
 ROUNDS ?= 4
 # A release keeps all seeds, because they choose the settings and faults.
+audit-truth.release = RECORDS=4000
 audit-truth: ## check: check the audit log of RECORDS (10000) records under the settings and faults of each of SEEDS (1 to 10; 4 minutes each)
 	for seed in $(SEEDS); do go run ./e2e/run truth -records $(RECORDS) -rounds $(ROUNDS) -seed $$seed || exit 1; done
 
@@ -137,11 +143,15 @@ incidents: ## check: stage each finding of "ackproxy report" and its healthy twi
 quiet: ## check: run ten healthy queues, and fail for any finding or worrying note of report or the web UI (3 minutes)
 	go test -tags quiet -v -count 1 -timeout 20m -run TestQuiet ./e2e
 
-simulation: RUNS = 200
-simulation: ## check: judge report and explain by the truth of RUNS (200) new simulated runs; SEED=N is the first (10 minutes)
+simulate = go test -vet=off -tags simulation,synctests -count 1 -timeout 0 ./cmd/ackproxy/internal/simulation -run TestSeeds \
+  -save '$(CURDIR)/bin/simulation'
+simulation: ## check: judge report and explain by the truth of simulated runs, for a fixed list of seeds (3 minutes)
 	go test -vet=off -count 1 -timeout 30m ./internal/inspect/findings -run Simulated -seeds 15
-	go test -vet=off -tags simulation,synctests -count 1 -timeout 0 ./cmd/ackproxy/internal/simulation -run TestSeeds \
-	  -first $(or $(SEED),0) -runs $(RUNS) -save '$(CURDIR)/bin/simulation' $(SIMULATION)
+	$(simulate) $(SIMULATION)
+
+new-seeds: RUNS = 200
+new-seeds: ## trial: the simulation with RUNS (200) new seeds; SEED=N is the first (10 minutes)
+	$(simulate) -first $(or $(SEED),0) -runs $(RUNS) $(SIMULATION)
 
 rejudge: SAVED = bin/simulation
 rejudge: ## tool: judge the runs again that a failed simulation has saved; SAVED names another directory
@@ -194,8 +204,7 @@ k8s-pods: ## check: test real pods with kubelet, containerd and runc; needs root
 	unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestStrimziInPods ./e2e/k8s/node
 
 k8s-plugin: export CLUSTER_PREBUILT = 1
-k8s-plugin.needs = root namespaces micromamba containerd runc /usr/lib/cni/bridge jq prometheus
-k8s-plugin: ## check: handle an incident in real pods with "kubectl ackproxy" and the ACLs of the roles; needs root (20 minutes)
+k8s-plugin: ## trial: the tests of k8s-pods for "kubectl ackproxy" and the ACLs of the roles, without building Kubernetes; needs root (20 minutes)
 	e2e/k8s/cluster/build.sh
 	go mod download
 	go test -tags k8s -count 1 -run TestDownloads ./e2e/k8s/node

@@ -65,6 +65,22 @@ jobs:
       - run: git config --global --add safe.directory "$PWD"
       - run: make flaky FLAKY='-time 60m'
 
+  new-seeds:
+    runs-on: ubuntu-24.04
+    container: golang:1.27-bookworm
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - run: git config --global --add safe.directory "$PWD"
+      - run: make new-seeds
+      - uses: actions/upload-artifact@v7 # a seed repeats its plan, but not its run
+        if: failure()
+        with:
+          name: simulation
+          path: bin/simulation
+
   govulncheck:
     runs-on: ubuntu-24.04
     container: golang:1.27-bookworm # the standard library of the published binaries

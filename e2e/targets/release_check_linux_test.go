@@ -26,9 +26,9 @@ func TestEachLongRunHasAKind(t *testing.T) {
 	kinds := map[string]string{}
 	for _, rule := range rules {
 		name := rule[1]
-		kind := regexp.MustCompile(`## (check|measurement|tool): `).FindStringSubmatch(rule[2])
+		kind := regexp.MustCompile(`## (check|trial|measurement|tool): `).FindStringSubmatch(rule[2])
 		if kind == nil {
-			t.Errorf(`make %s has no kind, want "## check: ", "## measurement: " or "## tool: "`, name)
+			t.Errorf(`make %s has no kind, want "## check: ", "## trial: ", "## measurement: " or "## tool: "`, name)
 			continue
 		}
 		kinds[name] = kind[1]
@@ -159,6 +159,23 @@ figures: ## measurement: is left out
 	c.releaseCheck("", false, "", `run this in a clone`)
 }
 
+// Each of the waiting checks ends only after the next has begun, and the busy one must not begin before they have ended.
+func TestChecksRunSideBySide(t *testing.T) {
+	t.Parallel()
+	c := newCheckout(t, `
+WAITING = first second
+BUSY = busy
+await = timeout 60 sh -c 'until test -e bin/$(1); do sleep 0.05; done'
+busy: ## check: comes last
+	@echo ran; test -e bin/first.ended && test -e bin/second.ended
+first: ## check: passes
+	@echo ran; touch bin/first; $(call await,second); touch bin/first.ended
+second: ## check: fails
+	@$(call await,first); touch bin/second; $(call await,first.ended) && touch bin/second.ended; exit 1
+`)
+	c.releaseCheck("", false, "test-all first busy", `^first +passed`, `^second +failed`, `^busy +passed`)
+}
+
 func TestResultCountsOnlyForItsGo(t *testing.T) {
 	t.Parallel()
 	c := newCheckout(t, `
@@ -274,7 +291,7 @@ func TestReleaseCheckResumes(t *testing.T) {
 	t.Parallel()
 	c := newCheckout(t, `
 long: ## check: ends the runner the first time
-	@echo ran; test -e bin/again || { touch bin/again; kill -TERM $$RUNNER; exit 1; }
+	@echo ran; test -e bin/again || { touch bin/again; kill -TERM $$RUNNER; sleep 600; }
 last: ## check: comes afterwards
 	@echo ran
 `)

@@ -3,6 +3,7 @@
 package simulation
 
 import (
+	"cmp"
 	"encoding/json"
 	"flag"
 	"fmt"
@@ -22,7 +23,7 @@ import (
 
 var (
 	firstSeed      = flag.Uint64("first", 0, "the first `SEED`; 0 chooses one at random")
-	seedCount      = flag.Uint64("runs", 1, "play this `NUMBER` of seeds")
+	seedCount      = flag.Uint64("runs", 0, "play this `NUMBER` of seeds from the first on, instead of the fixed seeds")
 	onlyKinds      = flag.String("kinds", "", "draw these `KINDS` of steps, separated by commas")
 	saveDir        = flag.String("save", "", "save the logs and the truth of each violation in this `DIR`")
 	printsProxyLog = flag.Bool("proxy-log", false, "print what the proxies log")
@@ -48,13 +49,7 @@ func TestSeeds(t *testing.T) {
 		return
 	}
 
-	first := *firstSeed
-	if first == 0 {
-		first = 1 + rand.Uint64N(1e9)
-	}
-	fmt.Printf("Playing the seeds %d to %d.\n", first, first+*seedCount-1)
-
-	for seed := first; seed < first+*seedCount; seed++ {
+	for _, seed := range chooseSeeds() {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			child := exec.CommandContext(t.Context(), os.Args[0], "-test.timeout=5m", "-kinds="+*onlyKinds,
@@ -67,6 +62,30 @@ func TestSeeds(t *testing.T) {
 			}
 		})
 	}
+}
+
+// mendedSeeds have each found a fault. Add a seed once its fault is mended.
+var mendedSeeds = []uint64{
+	441064918, // --since counted earlier dead letters
+	441064942, // BROKER stayed ongoing after its outage
+}
+
+// chooseSeeds returns the seeds that the flags ask for, or else the fixed ones, which a release must pass.
+func chooseSeeds() []uint64 {
+	if *seedCount == 0 {
+		return append(seedRange(1, 40), mendedSeeds...)
+	}
+
+	first := cmp.Or(*firstSeed, 1+rand.Uint64N(1e9))
+	fmt.Printf("Playing the seeds %d to %d.\n", first, first+*seedCount-1)
+	return seedRange(first, *seedCount)
+}
+
+func seedRange(first, count uint64) (seeds []uint64) {
+	for i := range count {
+		seeds = append(seeds, first+i)
+	}
+	return seeds
 }
 
 func playInBubble(t *testing.T, seed uint64) {
