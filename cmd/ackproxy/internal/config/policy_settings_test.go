@@ -27,3 +27,12 @@ func TestParsePoliciesSeesNewSettings(t *testing.T) {
 		t.Errorf("got %v, want the unknown key", err)
 	}
 }
+
+func TestOnlyAPluginGetsTheGeneralWarningOfAnEscape(t *testing.T) {
+	_, report := load(t, `policies:
+  - {name: a, builtin: dlq, config: {rules: [{match: {principal: "CORP\tom"}, topic: dlq.a}]}}
+  - {name: b, plugin: {path: /opt/policy}, config: {user: "CORP\tom"}}`, Sources{})
+	if len(report.Warnings) != 1 || report.Warnings[0].Key != "policies[1].config.user" {
+		t.Errorf("got the warnings %v, want one about policies[1].config.user", lines(report.Warnings))
+	}
+}
