@@ -47,10 +47,10 @@ func (r *redriver) addLegacyPosition(entry *history.Entry) {
 // adoptLegacyPositions saves the legacy positions in the topic, and advances spans to the position of the run's own
 // group.
 func (r *redriver) adoptLegacyPositions(ctx context.Context, spans partitionSpans) error {
-	groups := []string{r.Group}
+	groups := []string{r.group}
 	derived := regexp.MustCompile(`^` + regexp.QuoteMeta(groupPrefix+r.Topic) + `(\.[0-9a-f]{12})?$`)
 	for name := range r.listGroups(ctx) {
-		if name != r.Group && derived.MatchString(name) && !r.historyDenied {
+		if name != r.group && derived.MatchString(name) && !r.historyDenied {
 			groups = append(groups, name)
 		}
 	}
@@ -80,7 +80,7 @@ func (r *redriver) adoptLegacyPositions(ctx context.Context, spans partitionSpan
 	}
 
 	for tp, s := range spans {
-		s.start = max(s.start, r.legacyPositions[legacyKey{group: r.Group, partition: tp.partition}])
+		s.start = max(s.start, r.legacyPositions[legacyKey{group: r.group, partition: tp.partition}])
 		s.next = s.start
 	}
 	return r.saveHistoryEntries(ctx, unsaved)
@@ -100,7 +100,7 @@ func (r *redriver) markLegacyReplays(ctx context.Context) error {
 
 	ends := map[int32]int64{}
 	for key, offset := range r.legacyPositions {
-		if r.scope == "" || key.group == r.Group {
+		if r.scope == "" || key.group == r.group {
 			ends[key.partition] = max(ends[key.partition], offset)
 		}
 	}
@@ -118,7 +118,7 @@ func (r *redriver) markLegacyReplays(ctx context.Context) error {
 
 		switch _, state, _ := r.index.lookupState(&dead.source); {
 		case state.flags&(flagSelected|flagReplayed) != flagSelected:
-		case rec.Offset < r.legacyPositions[legacyKey{group: r.Group, partition: rec.Partition}] &&
+		case rec.Offset < r.legacyPositions[legacyKey{group: r.group, partition: rec.Partition}] &&
 			r.Filter.matchesDeadLetter(dead, r.now) && !r.hasTooManyHops(dead):
 			r.index.setFlagsIfPresent(&dead.source, flagReplayed)
 		case r.scope == "" && dead.ID != "" && r.targets[dead.source.Target] != nil:

@@ -112,7 +112,7 @@ func TestHistorySpansFlags(t *testing.T) {
 	}
 
 	returns(t, 1, Options{Client: opts}, "group=billing") // what was skipped
-	returns(t, 3, Options{Client: opts, Group: "afresh"})
+	returns(t, 3, Options{Client: opts, Afresh: "again"})
 	returns(t, 1, Options{Client: opts, To: "retry"}, "offset=1")
 	put(t, cl, dead(5, nil))
 
@@ -276,10 +276,11 @@ func TestNewerFormats(t *testing.T) {
 	}
 
 	position := kadm.Offsets{"dlq.orders": {0: {Topic: "dlq.orders", LeaderEpoch: -1, Metadata: positionPrefix + "3"}}}
-	if err := kadm.NewClient(cl).CommitAllOffsets(t.Context(), "g", position); err != nil {
+	group := deriveGroupName(Options{Topic: "dlq.orders", Afresh: "g"})
+	if err := kadm.NewClient(cl).CommitAllOffsets(t.Context(), group, position); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Run(t.Context(), Options{Client: opts, Topic: "dlq.orders", Group: "g"}); err == nil ||
+	if _, err := Run(t.Context(), Options{Client: opts, Topic: "dlq.orders", Afresh: "g"}); err == nil ||
 		!strings.Contains(err.Error(), "newer ackproxy") {
 		t.Errorf("newer position: got %v, want an error about a newer ackproxy", err)
 	}
