@@ -31,6 +31,8 @@ func TestMisreadableTextIsAnErrorWithPlaceAndAdvice(t *testing.T) {
 		`name: "C:\Program SECRET"`:       singleQuotes,
 		`name: "CORP\Nina SECRET"`:        singleQuotes,
 		`list: [a, "CORP\bob SECRET"]`:    singleQuotes,
+		`name: "D:\xdata"`:                singleQuotes,
+		`labels: {é: "CORP\xfer"}`:        singleQuotes,
 		`labels: {"CORP\tom": a}`:         singleQuotes,
 		`list: [-f, -]`:                   singleQuotes,
 		`name: ,SECRET`:                   singleQuotes,
@@ -51,15 +53,18 @@ func TestMisreadableTextIsAnErrorWithPlaceAndAdvice(t *testing.T) {
 
 func TestIntendedBackslashesAndLineBreaksStay(t *testing.T) {
 	for text, want := range map[string]string{
-		`name: 'C:\temp\new'`:          `C:\temp\new`,
-		`name: C:\temp\new`:            `C:\temp\new`,
-		`name: "CORP\\tom"`:            `CORP\tom`,
-		`{"name": "CORP\\tom \u00e9"}`: `CORP\tom é`,
-		"key: |\n  a\n  b\n":           "a\nb\n",
-		`key: "\x00\x01"`:              "\x00\x01",
-		`plugin: {separator: "\n"}`:    "",
-		"brokers: |\n  a:1,\n  b:2\n":  "",
-		"port: >\n  1\n":               "",
+		`name: 'C:\temp\new'`:           `C:\temp\new`,
+		`name: C:\temp\new`:             `C:\temp\new`,
+		`name: "D:\\xdata"`:             `D:\xdata`,
+		`name: 'D:\xdata' # "D:\xdata"`: `D:\xdata`,
+		`name: "Ren\xE9e"`:              `Renée`,
+		`name: "CORP\\tom"`:             `CORP\tom`,
+		`{"name": "CORP\\tom \u00e9"}`:  `CORP\tom é`,
+		"key: |\n  a\n  b\n":            "a\nb\n",
+		`key: "\x00\x01"`:               "\x00\x01",
+		`plugin: {separator: "\n"}`:     "",
+		"brokers: |\n  a:1,\n  b:2\n":   "",
+		"port: >\n  1\n":                "",
 	} {
 		got, m := Read[typedFile]([]byte(text))
 		if got.Name+got.Key != want || len(m.All)+len(m.Warnings) > 0 {

@@ -82,6 +82,12 @@ func ParseOr(load func([]byte) ([]*yaml.Node, error), text []byte, budget *Budge
 		if err := c.checkTreeLimits(document.Content[0], nil, 0); err != nil {
 			return nil, err
 		}
+		if load != nil {
+			continue // the other program reads the text as we do
+		}
+		if err := checkHexEscapes(document, text); err != nil {
+			return nil, err
+		}
 	}
 
 	documents = slices.DeleteFunc(documents, func(d *yaml.Node) bool {
