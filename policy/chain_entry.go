@@ -56,9 +56,6 @@ func newChainEntry(m Member) (*chainEntry, error) {
 		return nil, fmt.Errorf("%q: a negative time for decisions", name)
 	}
 
-	if m.Filter == nil {
-		m.Filter, _ = m.Policy.(Filter)
-	}
 	writesDeadLetters := func() bool { return traits.WritesDeadLetters }
 	if plugin, ok := m.Policy.(chainhook.DeadLetterWriter); ok {
 		writesDeadLetters = plugin.WritesDeadLetters

@@ -62,7 +62,8 @@ func run(config proxy.Config) (err error) {
 	defer func() { err = errors.Join(err, deadLetters.Close()) }()
 
 	config.Observers = []policy.Observer{auditor}
-	config.Policies, err = policy.NewChain(policy.Member{Policy: deadLetters}) // add your own policies, in any place
+	// Add your own policies in any place. The filter only saves time.
+	config.Policies, err = policy.NewChain(policy.Member{Policy: deadLetters, Filter: deadLetters})
 	if err != nil {
 		return err
 	}
