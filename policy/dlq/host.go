@@ -17,6 +17,15 @@ func (p *Policy) Attach(host policy.Host) {
 // seesDeliveries reports whether the program calls Delivered and Lapsed.
 func (p *Policy) seesDeliveries() bool { return p.deps.Deliveries || p.isAttached.Load() }
 
+// warnIfDeliveriesAreUnseen is for the first decision, since a proxy attaches the policy before that.
+func (p *Policy) warnIfDeliveriesAreUnseen() {
+	if p.config.Infer && !p.seesDeliveries() {
+		p.log.Warn().Str("setting", "infer").
+			Msg("the program reports no deliveries, so a record whose last delivery attempt ends without an " +
+				"acknowledgement gets no dead letter (in a plugin, ask for deliveries and lapses, and set Deps.Deliveries)")
+	}
+}
+
 // maxEarlyReports bounds the memory in a program that never attaches the policy.
 const maxEarlyReports = 1024
 
