@@ -27,7 +27,8 @@ func CheckName(text string) error {
 	case found == "":
 		return nil
 	case found == "\n" && strings.Index(text, "\n") == len(text)-1:
-		return InvalidValuef("write the text on one line, or begin its block with |- or >-", "ends with a line break")
+		return InvalidValuef("write the text, or its variable, on one line; a block must begin with |- or >-",
+			"ends with a line break")
 	}
 	return InvalidValuef(yamltree.BackslashHint, "has the control character %+q", found)
 }
