@@ -161,7 +161,8 @@ func (r *rig) redrive() purchases {
 	r.setMaxInvoiceAge("3600000")
 
 	now := time.Now()
-	r.ackproxy("dlq", "redrive", "--bootstrap-server", r.cluster.Bootstrap(), "--topic", r.deadLetterTopic())
+	r.ackproxy("dlq", "redrive", "--bootstrap-server", r.cluster.Bootstrap(), "--topic", r.deadLetterTopic(),
+		"--ignore-groups")
 	return purchases{ids: ids, proxiedFrom: now, directFrom: now}
 }
 
