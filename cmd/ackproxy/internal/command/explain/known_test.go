@@ -125,7 +125,7 @@ var known = map[string]struct {
 	}, "there is no record at this offset", "", "last allowed delivery"},
 	"a gap over a record": {func(a, _ *logtest.Consumer) {
 		a.Deliver(1, 0, 0, 1).Ack(2, "gap", logtest.Accepted, `"anomalies":["gap_over_delivered"]`)
-	}, "archived by the broker at the delivery limit", "Lost", ""},
+	}, "archived by the broker, because it was acknowledged as a gap", "Lost", "inferred"},
 	"a clock is 2 s ahead": {func(a, b *logtest.Consumer) {
 		a.Skew = 2
 		releases(a, 1)

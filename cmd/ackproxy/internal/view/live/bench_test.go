@@ -92,7 +92,7 @@ func BenchmarkLines(b *testing.B) {
 
 // BenchmarkFirstFrame measures how long a new viewer waits while an audit log is offered 100,000 events a second.
 func BenchmarkFirstFrame(b *testing.B) {
-	a, err := audit.New(audit.Config{Acquisitions: true, Sinks: []audit.Sink{{Type: audit.Writer, W: io.Discard}}})
+	a, err := audit.New(audit.Config{Sinks: []audit.Sink{{Type: audit.Writer, W: io.Discard}}})
 	if err != nil {
 		b.Fatal(err)
 	}

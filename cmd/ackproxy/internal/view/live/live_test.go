@@ -22,7 +22,7 @@ import (
 
 func auditor(t *testing.T) *audit.Auditor {
 	t.Helper()
-	a, err := audit.New(audit.Config{Acquisitions: true, TopicName: func(codec.UUID) (string, bool) {
+	a, err := audit.New(audit.Config{TopicName: func(codec.UUID) (string, bool) {
 		return "orders", true
 	}})
 	if err != nil {
