@@ -13,12 +13,13 @@ import (
 
 var (
 	// controlCharacter includes the results of \L and \P.
-	controlCharacter = regexp.MustCompile(`[\p{Cc}\x{2028}\x{2029}]`)
-	escapeInsideWord = regexp.MustCompile(`\S` + controlCharacter.String() + `\pL`)
+	controlCharacter    = regexp.MustCompile(`[\p{Cc}\x{2028}\x{2029}]`)
+	inTypographicQuotes = regexp.MustCompile(`^[“”„‘’‚].*[“”‘’]$`)
+	escapeInsideWord    = regexp.MustCompile(`\S` + controlCharacter.String() + `\pL`)
 )
 
-// unusualSpaces come with text that is pasted from a page or a chat. The first, a no-break space, is also YAML's \_.
-const unusualSpaces = "\u00a0\u202f\u200b\ufeff"
+// UnusualSpaces come with text that is pasted from a page or a chat. The first, a no-break space, is also YAML's \_.
+const UnusualSpaces = "\u00a0\u202f\u200b\ufeff"
 
 // CheckName returns an error if a path, name or principal has a control character. The error does not repeat the text.
 func CheckName(text string) error {
@@ -44,7 +45,10 @@ func (m *Mistakes) checkControlCharacters(n *node, tag reflect.StructTag, key st
 	if !isVerbatim {
 		text = strings.TrimSpace(text)
 	}
-	if strings.ContainsAny(text, unusualSpaces) && len(m.Warnings) < MaxMistakes {
+	if inTypographicQuotes.MatchString(text) {
+		return InvalidValuef("write straight quotes, or none", "is in typographic quotes, which would be part of it")
+	}
+	if strings.ContainsAny(text, UnusualSpaces) && len(m.Warnings) < MaxMistakes {
 		m.Warn(key, "has a no-break or zero-width space",
 			`type the text again, and write a text that has \_ in single quotes`)
 	}

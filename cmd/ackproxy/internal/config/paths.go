@@ -5,12 +5,19 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"strings"
 
 	"github.com/ackproxy/ackproxy/policy/audit"
 )
 
 var shellVariable = regexp.MustCompile(`\$[A-Za-z_(]`)
+
+var windowsPath = regexp.MustCompile(`^([A-Za-z]:[\\/]|\.{0,2}\\)`)
+
+func isForeignWindowsPath(path string) bool {
+	return runtime.GOOS != "windows" && windowsPath.MatchString(path)
+}
 
 // describeShellSyntax says what only a shell would have removed from a path, or returns "". In a file, ${ is left only
 // where the user has escaped it.
@@ -32,7 +39,14 @@ func describeShellSyntax(path string, from origin) string {
 func (l *loader) refuseShellSyntax(setting, path string) {
 	from := l.nearestOrigin(setting)
 	syntax := describeShellSyntax(path, from)
-	if _, err := os.Stat(path); syntax == "" || err == nil || !l.createsFiles {
+	if _, err := os.Stat(path); err == nil || !l.createsFiles {
+		return
+	}
+	if isForeignWindowsPath(path) {
+		l.addProblem(from, setting, fmt.Sprintf("%s is a path of Windows, and would be one name here", path),
+			"write a path of this system; in WSL, C:\\ is /mnt/c/")
+	}
+	if syntax == "" {
 		return
 	}
 	l.addProblem(from, setting,
@@ -48,7 +62,8 @@ func (l *loader) refuseShellSyntaxInSink(setting string, s audit.Sink) {
 
 	dir := filepath.Dir(s.Path)
 	_, err := os.Stat(dir)
-	if err != nil || describeShellSyntax(dir, l.nearestOrigin(setting)) == "" {
+	isOddDirectory := describeShellSyntax(dir, l.nearestOrigin(setting)) != "" || isForeignWindowsPath(dir)
+	if err != nil || !isOddDirectory {
 		l.refuseShellSyntax(setting, s.Path)
 	}
 }

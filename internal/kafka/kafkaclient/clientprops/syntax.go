@@ -46,6 +46,7 @@ func (r *reader) parseProperties(data []byte) {
 		if line == "" || line[0] == '#' || line[0] == '!' {
 			continue
 		}
+		r.refuseUnusualSpaceAtKey(line, number)
 		if forLibrdkafka || librdkafkaKey.MatchString(line) {
 			r.addLibrdkafkaLine(line, number)
 			continue
@@ -53,7 +54,33 @@ func (r *reader) parseProperties(data []byte) {
 
 		joined, lineCount := joinContinuedLines(lines[i:])
 		r.addJavaLine(joined, number, wasUnicode)
+		r.refuseSwallowedProtocol(lines[i:i+lineCount], number)
 		i += lineCount - 1
+	}
+}
+
+// refuseUnusualSpaceAtKey finds a setting that Kafka would ignore, which can turn TLS off.
+func (r *reader) refuseUnusualSpaceAtKey(line string, number int) {
+	written := keyAndValue.FindStringSubmatch(line)[1]
+	meant := keyAndValue.FindStringSubmatch(strings.TrimLeft(line, " "+settings.UnusualSpaces))[1]
+	meant = strings.TrimRight(meant, settings.UnusualSpaces)
+	if meant != written && connectionKey.MatchString(meant) {
+		r.setConnectionProperty(meant, "", number)
+		r.addError(meant, "has a no-break or zero-width space beside its key", "type the line again")
+	}
+}
+
+// refuseSwallowedProtocol looks at the lines of one value, as after a directory that ends with a backslash.
+func (r *reader) refuseSwallowedProtocol(lines []string, firstNumber int) {
+	const key = "security.protocol"
+	if connectionKey.MatchString(keyAndValue.FindStringSubmatch(trimIndent(lines[0]))[1]) {
+		return // its value is checked later
+	}
+	for i, line := range lines[1:] {
+		if strings.HasPrefix(trimIndent(line), key) {
+			r.setConnectionProperty(key, "", firstNumber+i+1)
+			r.addError(key, "continues the line before it", "remove the backslash at the end of that line, or double it")
+		}
 	}
 }
 

@@ -77,8 +77,11 @@ func TestSavedFormsOfAFile(t *testing.T) {
 
 func TestMisreadableFileIsRefused(t *testing.T) {
 	adviceByFile := map[string]string{
-		strings.Replace(savedFile, `\\\\`, `\\`, 1):           `as \\\\`,
-		savedFile + `ssl.truststore.location=C:\temp\new.jks`: `as \\`,
+		"bootstrap.servers=k:1\n\u00a0 security.protocol=SSL":              "type the line again",
+		"bootstrap.servers=k:1\nsecurity.protocol\u00a0=SSL":               "type the line again",
+		"bootstrap.servers=k:1\nlog.dir=C:\\logs\\\nsecurity.protocol=SSL": "remove the backslash",
+		strings.Replace(savedFile, `\\\\`, `\\`, 1):                        `as \\\\`,
+		savedFile + `ssl.truststore.location=C:\temp\new.jks`:              `as \\`,
 	}
 	for _, form := range filestest.RefusedForms(savedFile) {
 		adviceByFile[string(form)] = "save the file as UTF-8"

@@ -25,12 +25,13 @@ func wantOutput(t *testing.T, cmd *exec.Cmd, wantStatus int, wantText string) {
 func TestPathsThatNoShellHasReplaced(t *testing.T) {
 	t.Parallel()
 	for path, want := range map[string]string{
-		"~/state":       "begins with ~",
-		"$HOME/state":   "has a variable",
-		"${HOME}/state": "has a variable",
-		"a/$(POD)":      "has a variable",
-		`"/var/state"`:  "has quotes",
-		`'state'`:       "has quotes",
+		`C:\ackproxy\state`: "is a path of Windows",
+		"~/state":           "begins with ~",
+		"$HOME/state":       "has a variable",
+		"${HOME}/state":     "has a variable",
+		"a/$(POD)":          "has a variable",
+		`"/var/state"`:      "has quotes",
+		`'state'`:           "has quotes",
 	} {
 		dir := t.TempDir()
 		withState := func(args ...string) *exec.Cmd {
