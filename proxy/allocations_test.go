@@ -74,13 +74,12 @@ func TestDefaultPathAllocations(t *testing.T) {
 
 func defaultAuditor(t *testing.T, withFile bool) *audit.Auditor {
 	cfg := audit.Config{
-		StateDir:     t.TempDir(),
-		Acquisitions: true,
-		Requests:     true,
-		Digest:       audit.Digest{Every: time.Minute},
-		Registerer:   prometheus.NewRegistry(),
-		TopicName:    func(codec.UUID) (string, bool) { return "orders", true },
-		OnError:      func(err error) { t.Error(err) },
+		StateDir:   t.TempDir(),
+		Requests:   true,
+		Digest:     audit.Digest{Every: time.Minute},
+		Registerer: prometheus.NewRegistry(),
+		TopicName:  func(codec.UUID) (string, bool) { return "orders", true },
+		OnError:    func(err error) { t.Error(err) },
 	}
 
 	if withFile {

@@ -4,11 +4,13 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/rs/zerolog"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/ackproxy/ackproxy/internal/testkit"
@@ -90,5 +92,44 @@ func TestEmbeddedDLQKeepsTheRecordOfACrashingConsumer(t *testing.T) {
 		if got := auditLog.String(); !strings.Contains(got, want) || strings.Contains(got, `"topic":null`) {
 			t.Errorf("got this audit log, want %s and no event without a topic:\n%s", want, got)
 		}
+	}
+}
+
+func TestDLQThatOnlyObservesIsRefused(t *testing.T) {
+	broker, config := startBroker()
+	defer broker.Close()
+	deps := dlq.Deps{Upstream: &dlq.Upstream{Bootstrap: config.Upstream}, StateDir: t.TempDir()}
+	deadLetters := must(dlq.New(t.Context(), "dlq", nil, deps))
+	defer deadLetters.Close()
+
+	config.Observers = []policy.Observer{deadLetters}
+	if _, err := proxy.New(config); err == nil || !strings.Contains(err.Error(), "must be in the chain") {
+		t.Errorf("got the error %v, want one that names the chain", err)
+	}
+
+	config.Policies = must(policy.NewChain(policy.Member{Policy: deadLetters}))
+	must(proxy.New(config)).Shutdown(t.Context())
+}
+
+// tellsLimit fails with the delivery limit of the request.
+type tellsLimit struct{ noRetries }
+
+func (*tellsLimit) Decide(_ context.Context, r *policy.Request) (policy.Verdict, error) {
+	return policy.Verdict{}, fmt.Errorf("the limit is %d", r.DeliveryLimit.Count)
+}
+
+func TestEmbeddedPolicyKnowsTheLimitAndItsFailureIsLogged(t *testing.T) {
+	broker, config := startBroker()
+	defer broker.Close()
+
+	var log bytes.Buffer
+	config.Log = zerolog.New(zerolog.SyncWriter(&log))
+	config.Policies = must(policy.NewChain(policy.Member{Policy: new(tellsLimit)}))
+	server := must(proxy.New(config))
+	go server.Serve(t.Context())
+
+	err := acknowledgeOneRecord(t.Context(), server.Addr(), kgo.AckAccept)
+	if err := errors.Join(err, server.Shutdown(t.Context())); err != nil || !strings.Contains(log.String(), "the limit is 5") {
+		t.Errorf("got the error %v and this log, want the policy's error with the assumed limit:\n%s", err, &log)
 	}
 }

@@ -41,3 +41,16 @@ func (s *Server) FailingPolicies() (names []string) {
 	slices.Sort(names)
 	return names
 }
+
+// logForwardedFailures logs why a request has passed a policy undecided, once a minute for each policy. Other failures
+// pause the group, which is logged with its cause.
+func (s *Server) logForwardedFailures(decision *policy.Decision) {
+	for i := range decision.Trail {
+		step := &decision.Trail[i]
+		isForwarded := step.Err != nil && step.Failed == policy.FailForward
+		if isForwarded && !s.throttleRepeatedLog("", "failure of the policy "+step.Policy) {
+			s.log.Warn().Str("policy", step.Policy).Err(step.Err).
+				Msg("a policy has failed, so a request is forwarded without its decision")
+		}
+	}
+}

@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/ackproxy/ackproxy/internal/wiring/chainhook"
@@ -24,6 +25,18 @@ func (c *Config) allObservers() []policy.Observer {
 		return isOptional && !optional.Observes()
 	})
 	return append(unlisted, c.Observers...)
+}
+
+// checkWritersOfDeadLetters refuses a writer that only observes, because every Reject would pass it.
+func (c *Config) checkWritersOfDeadLetters() error {
+	for _, observer := range implementing[policy.Policy](c.Observers) {
+		standsForIt := func(p policy.Policy) bool { return p.Name() == observer.Name() || p.Traits().WritesDeadLetters }
+		if observer.Traits().WritesDeadLetters && !slices.ContainsFunc(c.Policies.Policies(), standsForIt) {
+			return fmt.Errorf("the observer %q writes dead letters, so it must be in the chain Config.Policies",
+				observer.Name())
+		}
+	}
+	return nil
 }
 
 // attach connects the policies and observers with the server and with each other.
@@ -50,6 +63,9 @@ func (s *Server) attach() {
 		},
 	}
 
+	if !s.cfg.Wiring.HasDeliveryLimits {
+		s.deliveryLimits = &policy.DeliveryLimits{Broker: host.DeliveryLimit}
+	}
 	for _, attacher := range implementing[policy.Attacher](parts) {
 		attacher.Attach(host)
 	}

@@ -128,7 +128,7 @@ func (p *proxy) open(s settings) (err error) {
 	}
 	p.auditor, err = audit.New(audit.Config{
 		Instance: s.Instance, Version: "1", Sinks: sinks, StateDir: s.StateDir, QueueBytes: s.QueueBytes, RecentBytes: s.RecentBytes,
-		Journal: s.Journal, Digest: s.Digest, Acquisitions: true,
+		Journal: s.Journal, Digest: s.Digest,
 		OnError: func(err error) { fmt.Fprintln(os.Stderr, time.Now().Format("05.000000"), err) },
 	})
 	return err

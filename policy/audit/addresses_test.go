@@ -22,7 +22,7 @@ func TestOmitAddresses(t *testing.T) {
 		{StateDir: t.TempDir(), OmitAddresses: true},
 		{OmitAddresses: true},
 	} {
-		cfg.Requests, cfg.Acquisitions = true, true
+		cfg.Requests = true
 		onDisk := false
 		lines, _ := logged(t, cfg, func(a *Auditor) {
 			d := policy.Delivery{

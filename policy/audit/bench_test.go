@@ -100,13 +100,12 @@ func file50k(b *testing.B, before func(*Auditor)) {
 
 func benchAuditor(b *testing.B, sinks ...Sink) *Auditor {
 	a, err := New(Config{
-		Sinks:        sinks,
-		StateDir:     b.TempDir(),
-		Digest:       Digest{Every: time.Minute},
-		Acquisitions: true,
-		TopicName:    topicName,
-		Instance:     "orders-7d9f",
-		Registerer:   prometheus.NewRegistry(),
+		Sinks:      sinks,
+		StateDir:   b.TempDir(),
+		Digest:     Digest{Every: time.Minute},
+		TopicName:  topicName,
+		Instance:   "orders-7d9f",
+		Registerer: prometheus.NewRegistry(),
 	})
 	if err != nil {
 		b.Fatal(err)

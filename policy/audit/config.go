@@ -40,8 +40,8 @@ type Config struct {
 	// Ephemeral says that StateDir is deleted with the pod. Close then reports the lines that remain there as lost.
 	Ephemeral bool
 
-	// Acquisitions turns on an event for each delivery, share.acquire.
-	Acquisitions bool
+	// OmitAcquisitions turns off share.acquire, the event for each delivery. A report then cannot follow every record.
+	OmitAcquisitions bool
 	// Requests turns on share.requests events. The Auditor itself must be an observer of the proxy, or be embedded in
 	// one.
 	Requests bool

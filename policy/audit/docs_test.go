@@ -61,7 +61,7 @@ func TestDocumentedLine(t *testing.T) {
 func TestDocumentedLeases(t *testing.T) {
 	t.Parallel()
 	d := delivery(acquired(1044, 1047, 1), acquired(1048, 1048, 5))
-	lines, _ := logged(t, Config{Acquisitions: true}, func(a *Auditor) {
+	lines, _ := logged(t, Config{}, func(a *Auditor) {
 		a.Delivered(&d)
 		a.Lapsed(&policy.Lapse{Delivery: d, Why: policy.ConnectionClosed})
 	})

@@ -168,7 +168,7 @@ func TestHoldMetrics(t *testing.T) {
 			t.Run(fmt.Sprint(name, log), func(t *testing.T) {
 				reg := prometheus.NewRegistry()
 				lines := &buffer{}
-				cfg := Config{Registerer: reg, Acquisitions: log.acquisitions}
+				cfg := Config{Registerer: reg, OmitAcquisitions: !log.acquisitions}
 				if log.sink {
 					cfg.Sinks = []Sink{{Type: Writer, W: lines}}
 				}

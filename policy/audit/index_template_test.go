@@ -28,7 +28,7 @@ func everyType(t *testing.T) (originals, envelopes []string) {
 	var original, stdout buffer
 	a := start(t, Config{
 		Sinks: []Sink{{Type: Writer, W: &original}, {Type: Stdout, W: &stdout}}, Wiring: wiring.Audit{Envelope: true},
-		Acquisitions: true, Requests: true, DeliveryLimit: 5, Digest: Digest{Every: time.Hour},
+		Requests: true, DeliveryLimit: 5, Digest: Digest{Every: time.Hour},
 	})
 
 	a.Counted(fetchCount("2026-01-15", 29, true)) // an index must not take the first group for a date

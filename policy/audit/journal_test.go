@@ -165,7 +165,7 @@ func TestTwoProxiesShareAStateDir(t *testing.T) {
 func TestRecoveredLinesAreTrue(t *testing.T) {
 	t.Parallel()
 	var out buffer
-	cfg := Config{StateDir: t.TempDir(), Sinks: []Sink{{Type: Writer, W: &out}}, Acquisitions: true, DeliveryLimit: 3}
+	cfg := Config{StateDir: t.TempDir(), Sinks: []Sink{{Type: Writer, W: &out}}, DeliveryLimit: 3}
 	a, resume := startStalled(t, cfg)
 	refused := answered(share(t, orders(0, batch(1, 1, 1))), row(ordersID, 0, 121))
 	released := answered(share(t, orders(0, batch(2, 2, 2))), row(ordersID, 0, 0))

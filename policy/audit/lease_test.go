@@ -70,11 +70,11 @@ func TestLeaseEvents(t *testing.T) {
 		tell func(*Auditor)
 		want []string
 	}{
-		{"delivered", Config{Acquisitions: true}, func(a *Auditor) {
+		{"delivered", Config{}, func(a *Auditor) {
 			a.Delivered(&d)
 		}, []string{"share.acquire  3-8#1 9-9#2 12-12#5"}},
-		{"not wanted", Config{}, func(a *Auditor) { a.Delivered(&d) }, nil},
-		{"nothing", Config{Acquisitions: true}, func(a *Auditor) {
+		{"not wanted", Config{OmitAcquisitions: true}, func(a *Auditor) { a.Delivered(&d) }, nil},
+		{"nothing", Config{}, func(a *Auditor) {
 			none := delivery(acquired(9, 8, 1))
 			a.Delivered(&none)
 		}, nil},
@@ -116,7 +116,7 @@ func TestLeaseLinesAreSeparate(t *testing.T) {
 	known, unknown := delivery(acquired(0, 9, 1)), delivery(acquired(0, 9, 1))
 	unknown.Client, unknown.Group, unknown.Member = &policy.Client{Conn: testConn()}, "g", "m"
 
-	_, events := logged(t, Config{Acquisitions: true}, func(a *Auditor) {
+	_, events := logged(t, Config{}, func(a *Auditor) {
 		a.Delivered(&known)
 		a.Delivered(&unknown)
 	})
@@ -134,7 +134,7 @@ func TestThrottleIsLogged(t *testing.T) {
 	t.Parallel()
 	throttled, plain := delivery(acquired(0, 9, 1)), delivery(acquired(10, 19, 1))
 	throttled.Throttle = 1500 * time.Millisecond
-	_, events := logged(t, Config{Acquisitions: true}, func(a *Auditor) {
+	_, events := logged(t, Config{}, func(a *Auditor) {
 		a.Delivered(&throttled)
 		a.Delivered(&plain)
 	})
@@ -193,7 +193,7 @@ func TestManyLeases(t *testing.T) {
 
 	d := delivery(all...)
 	d.Group, d.Member, d.Client.ClientID, d.Client.Software, d.Client.Principal.Name = long, long, long, long, long
-	lines, events := logged(t, Config{Acquisitions: true, Instance: long, TopicName: nil}, func(a *Auditor) {
+	lines, events := logged(t, Config{Instance: long, TopicName: nil}, func(a *Auditor) {
 		a.Delivered(&d)
 		a.Lapsed(&policy.Lapse{Delivery: d})
 	})
@@ -216,7 +216,7 @@ func TestManyLeases(t *testing.T) {
 func TestLeasesAreFair(t *testing.T) {
 	t.Parallel()
 	var v buffer
-	a, resume := startStalled(t, Config{Sinks: []Sink{{Type: Writer, W: &v}}, QueueBytes: 1 << 19, Acquisitions: true})
+	a, resume := startStalled(t, Config{Sinks: []Sink{{Type: Writer, W: &v}}, QueueBytes: 1 << 19})
 	greedy, honest := delivery(acquired(0, 9, 1)), delivery(acquired(10, 19, 1))
 	greedy.Client.Conn.ID = "c-1"
 

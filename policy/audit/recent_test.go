@@ -81,7 +81,7 @@ func TestFollow(t *testing.T) {
 // TestFollowWithoutSink: without sinks, lines are written only while there is a follower.
 func TestFollowWithoutSink(t *testing.T) {
 	t.Parallel()
-	a := start(t, Config{Acquisitions: true})
+	a := start(t, Config{})
 	d := delivery(acquired(0, 9, 1))
 	tell := func() {
 		a.Observe(answered(share(t, orders(4, batch(0, 9, 1))), row(ordersID, 4, 0)))

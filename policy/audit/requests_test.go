@@ -23,7 +23,7 @@ func fetchCount(group string, code int16, confirmed bool) *requestcount.Count {
 
 func TestRequestLines(t *testing.T) {
 	const begin = `"requests":{"api":"ShareFetch","from":"1970-01-01T00:00:01.000000Z","count":3,`
-	for _, cfg := range []Config{{Acquisitions: true}, {Requests: true}, {Requests: true, Acquisitions: true}} {
+	for _, cfg := range []Config{{}, {Requests: true, OmitAcquisitions: true}, {Requests: true}} {
 		lines, _ := logged(t, cfg, func(a *Auditor) {
 			a.Counted(fetchCount("g", 29, true))
 			a.Counted(fetchCount("g", 0, true))
@@ -33,9 +33,9 @@ func TestRequestLines(t *testing.T) {
 		refused := strings.Contains(text,
 			begin+`"error_code":29,"error_name":"TOPIC_AUTHORIZATION_FAILED","confirmed":true`)
 		empty := strings.Contains(text, begin+`"confirmed":true,"longest_ms":1000.000}`)
-		if refused != cfg.Requests || empty != (cfg.Requests && cfg.Acquisitions) {
+		if refused != cfg.Requests || empty != (cfg.Requests && !cfg.OmitAcquisitions) {
 			t.Errorf("requests %v, acquisitions %v: want errors logged with requests, and empty fetches with both; got %s",
-				cfg.Requests, cfg.Acquisitions, text)
+				cfg.Requests, !cfg.OmitAcquisitions, text)
 		}
 	}
 }

@@ -30,7 +30,7 @@ func startLateName(t *testing.T) *lateName {
 	clock := fixed()
 	clock.now = func() time.Time { return noon.Add(time.Duration(l.elapsed.Load())) }
 	l.Auditor = begin(t, Config{
-		Sinks: []Sink{{Type: Writer, W: &l.out}}, StateDir: t.TempDir(), Acquisitions: true, Registerer: l.metrics,
+		Sinks: []Sink{{Type: Writer, W: &l.out}}, StateDir: t.TempDir(), Registerer: l.metrics,
 		TopicName: func(id codec.UUID) (string, bool) {
 			if id == otherID {
 				return "refunds", l.known.Load()

@@ -205,7 +205,7 @@ func TestLinesOfTheRelease(t *testing.T) {
 	for _, journalled := range []bool{false, true} {
 		var got strings.Builder
 		for seed := range uint64(12) {
-			cfg := Config{Acquisitions: true, DeliveryLimit: 5}
+			cfg := Config{DeliveryLimit: 5}
 			if journalled {
 				cfg.StateDir = t.TempDir()
 			}

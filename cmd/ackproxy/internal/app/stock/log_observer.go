@@ -25,7 +25,7 @@ type logObserver struct {
 func OpenLog(server *Server, c audit.Config) (policy.Observer, error) {
 	o := &logObserver{
 		server:      server,
-		interests:   sdk.Interests{Deliveries: !c.AcksOnly && c.Acquisitions, Lapses: !c.AcksOnly},
+		interests:   sdk.Interests{Deliveries: !c.AcksOnly && !c.OmitAcquisitions, Lapses: !c.AcksOnly},
 		limits:      c.DeliveryLimits,
 		lastEventAt: time.Now(),
 	}

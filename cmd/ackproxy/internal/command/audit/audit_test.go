@@ -48,10 +48,9 @@ func keyFiles(t *testing.T) (private, public string) {
 // run logs n deliveries. The caller closes the auditor.
 func run(t *testing.T, sink audit.Sink, state, key string, n int64) *audit.Auditor {
 	a := must(audit.New(audit.Config{
-		Sinks:        []audit.Sink{sink},
-		StateDir:     state,
-		Acquisitions: true,
-		Digest:       audit.Digest{Every: time.Hour, KeyFile: key},
+		Sinks:    []audit.Sink{sink},
+		StateDir: state,
+		Digest:   audit.Digest{Every: time.Hour, KeyFile: key},
 	}))
 
 	t.Cleanup(func() { a.Close(t.Context()) })

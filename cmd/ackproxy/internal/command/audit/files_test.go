@@ -406,9 +406,8 @@ func TestWhileAProxyRotates(t *testing.T) {
 	}
 
 	a := must(audit.New(audit.Config{
-		Sinks:        []audit.Sink{sink},
-		Acquisitions: true,
-		Digest:       audit.Digest{Every: 20 * time.Millisecond},
+		Sinks:  []audit.Sink{sink},
+		Digest: audit.Digest{Every: 20 * time.Millisecond},
 	}))
 	defer a.Close(t.Context())
 
