@@ -197,6 +197,7 @@ func (g *rewriteGen) edit(t tap.Target, first, last int64, code int16) policy.Ed
 	e := policy.Edit{TopicID: t.Topic, Partition: t.Partition, First: first, Last: last}
 	if g.one(3) {
 		e.Action, e.Type = policy.Change, int8(g.IntN(int(g.kinds)))
+		e.Reason = "at random"
 	} else {
 		e.Action, e.ErrorCode = policy.Withhold, code
 	}
