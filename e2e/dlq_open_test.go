@@ -45,6 +45,9 @@ func TestOpenDeadLetters(t *testing.T) {
 	blind := f.addReader(bob, group)
 	f.must(f.cluster.Allow(f.ctx, kadm.NewACLs().Allow("User:"+bob).AllowHosts().
 		ResourcePatternType(kadm.ACLPatternLiteral).Topics(f.dlq).Operations(kadm.OpDescribe)))
+	// Other tests let this user read every topic of the cluster.
+	f.must(f.cluster.Allow(f.ctx, kadm.NewACLs().Deny("User:"+bob).DenyHosts().
+		ResourcePatternType(kadm.ACLPatternLiteral).Topics(f.dlq).Operations(kadm.OpRead)))
 	countingAdmin, blindAdmin := f.startLive(counting, group), f.startLive(blind, group)
 	prometheus.Address = testkit.UnusedAddress(t)
 	server, err := prometheus.Start(f.ctx, dir(t),
