@@ -45,7 +45,7 @@ func TestOpenDeadLetters(t *testing.T) {
 	blind := f.addReader(bob, group)
 	f.must(f.cluster.Allow(f.ctx, kadm.NewACLs().Allow("User:"+bob).AllowHosts().
 		ResourcePatternType(kadm.ACLPatternLiteral).Topics(f.dlq).Operations(kadm.OpDescribe)))
-	// Other tests let this user read every topic of the cluster.
+	// Other tests let this user read all dead-letter topics.
 	f.must(f.cluster.Allow(f.ctx, kadm.NewACLs().Deny("User:"+bob).DenyHosts().
 		ResourcePatternType(kadm.ACLPatternLiteral).Topics(f.dlq).Operations(kadm.OpRead)))
 	countingAdmin, blindAdmin := f.startLive(counting, group), f.startLive(blind, group)
