@@ -141,7 +141,8 @@ func release(r *policy.Request) (v policy.Verdict) {
 		for _, x := range p.Ranges {
 			if p.Topic == "orders" && x.Type == policy.Reject {
 				v.Edits = append(v.Edits, policy.Edit{
-					TopicID: p.TopicID, Partition: p.Index, First: x.First, Last: x.Last, Type: policy.Release,
+					TopicID: p.TopicID, Partition: p.Index, First: x.First, Last: x.Last, Action: policy.Change,
+					Type:   policy.Release,
 					Reason: "again",
 				})
 			}

@@ -12,7 +12,7 @@ import (
 
 // The requests are the same as in the tests of codec, and there are some of each kind.
 func TestRequests(t *testing.T) {
-	text, err := os.ReadFile(filepath.Join("..", "..", "codec", "testdata", "vectors.json"))
+	text, err := os.ReadFile(filepath.Join("..", "..", "..", "codec", "testdata", "vectors.json"))
 	if err != nil {
 		t.Fatal(err)
 	}
