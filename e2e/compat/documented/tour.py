@@ -7,6 +7,7 @@ from typing import Any
 
 from .fields import Outputs
 from .harness import WORK, eventually, expect, fetch, json_lines, program, run, running, unused_address
+from .manual import page
 
 HOME = WORK / "tour"
 
@@ -30,6 +31,11 @@ def check(outputs: Outputs) -> None:
             tour.investigate()
         with program("tour: the audit topic and the web UI of a fleet"):
             tour.watch_fleet()
+
+
+def await_metric(address: str, metric: str) -> None:
+    series = re.compile(rf"^{metric}[{{ ]", re.M)
+    eventually(f"the metric {metric}", lambda: series.search(fetch(address, "/metrics")))
 
 
 class Tour:
@@ -115,7 +121,9 @@ class Tour:
         self.await_state("accepted", f"orders/0/0 --from {topic}")
         run(f"ackproxy chaos arm --error INVALID_RECORD_STATE --group other --for 5m --admin {self.admin}")
         with running(f"ackproxy live --from {topic} --admin {web}"):
-            eventually("the group in the fleet's metrics", lambda: 'group="billing"' in fetch(web, "/metrics"))
+            # They appear one after the other, as the log is read and the brokers respond.
+            for metric in sorted(set(re.findall(r"ackproxy_fleet_\w+", page("user/fields.txt")))):
+                await_metric(web, metric)
             metrics = fetch(self.admin, "/metrics") + fetch(web, "/metrics")
 
         samples = re.findall(r"^(ackproxy_\w+?)(?:_bucket|_sum|_count)?(?:\{(.*)\})? ", metrics, re.M)
