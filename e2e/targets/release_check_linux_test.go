@@ -290,8 +290,9 @@ messy: ## check: fails the first time
 func TestReleaseCheckResumes(t *testing.T) {
 	t.Parallel()
 	c := newCheckout(t, `
-long: ## check: ends the runner the first time
-	@echo ran; test -e bin/again || { touch bin/again; kill -TERM $$RUNNER; sleep 600; }
+await_output = until grep -qs ran bin/release-check/*/long.log; do sleep 0.05; done
+long: ## check: ends the runner the first time, and does not end on SIGINT
+	@echo ran; test -e bin/again || { touch bin/again; $(await_output); trap '' INT; kill -TERM $$RUNNER; sleep 60; touch outlived; }
 last: ## check: comes afterwards
 	@echo ran
 `)
