@@ -8,10 +8,10 @@
 #
 # For "make release-check", NAME.needs lists what a check needs beyond "make test-all": root, namespaces or a program.
 # NAME.release sets fewer seeds or rounds. It must drop no scenario, and shorten no wait that a promise needs.
-# Of the checks that mostly wait, it runs three side by side, and of the busy ones two, each list in its order: the longest
-# first. Any other check runs alone.
-WAITING = rules logins slow-brokers long-outage frameworks keycloak slow-dns withhold advice quiet
-BUSY = k8s-pods chaos-tools chaos-bugs audit-truth k8s-api chaos-fixtures fleet simulation chaos-spring memory-limit \
+# Of the checks that mostly wait, it runs three side by side, and then two of the busy ones, each list in its order: the
+# longest first. Any other check runs alone. That is the place for one that fills the machine, because others have deadlines.
+WAITING = k8s-pods rules logins slow-brokers keycloak long-outage slow-dns withhold advice quiet
+BUSY = audit-truth frameworks k8s-api fleet chaos-fixtures chaos-spring simulation memory-limit \
   crash chaos-runs restart incidents audit-faults machine-faults plugin-kill topic-names test-opensearch
 RUNS ?= 100
 
@@ -117,8 +117,9 @@ memory-limit: ## check: work off a backlog of large records in cgroups of 64 and
 ##@ Long runs: the audit log and reports
 .PHONY: fleet audit-faults audit-truth test-opensearch incidents quiet simulation new-seeds rejudge
 
-fleet: ## check: kill a pod, kill a proxy 100 times, and stop the audit cluster for a minute (10 minutes)
-	E2E_FLEET_RECORDS=1500 E2E_FLEET_KILLS=100 E2E_FLEET_OUTAGE=60s go test -v -count 1 -timeout 60m -run TestFleet ./e2e
+fleet.release = RUNS=30
+fleet: ## check: kill a pod, kill a proxy RUNS times (100), and stop the audit cluster for a minute (10 minutes)
+	E2E_FLEET_RECORDS=1500 E2E_FLEET_KILLS=$(RUNS) E2E_FLEET_OUTAGE=60s go test -v -count 1 -timeout 60m -run TestFleet ./e2e
 
 audit-faults: RUNS = 1000
 audit-faults.release = RUNS=300
@@ -185,20 +186,22 @@ k8s-api: ## check: test the charts on a Kubernetes API server; the first run bui
 
 # Each test sets up a network of its own.
 k8s-pods.needs = root namespaces micromamba containerd runc /usr/lib/cni/bridge jq prometheus
-k8s-pods: ## check: test real pods with kubelet, containerd and runc; needs root (an hour)
+k8s-pods: RUNS = 10
+k8s-pods.release = RUNS=3
+k8s-pods: ## check: test real pods with kubelet, containerd and runc, with RUNS rollouts (10); needs root (an hour)
 	e2e/k8s/cluster/build.sh
 	go mod download
 	go test -tags k8s -count 1 -run TestDownloads ./e2e/k8s/node
 	KUBERNETES_VERSION=1.34.3 e2e/k8s/cluster/build.sh
 	.ci/tool -n helm
-	unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestNode ./e2e/k8s/node
+	unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestOnCall ./e2e/k8s/node
+	unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestNode ./e2e/k8s/node -rollouts $(RUNS)
 	unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestOlderCluster ./e2e/k8s/node
 	unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestAlerts ./e2e/k8s/node
 	unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestRulesInPods ./e2e/k8s/node
 	unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestPauseInPods ./e2e/k8s/node
 	unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestRolloutAfterResume ./e2e/k8s/node
 	unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestChaosInPods ./e2e/k8s/node
-	unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestOnCall ./e2e/k8s/node
 	unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestPluginInPods ./e2e/k8s/node
 	unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestTeamsInPods ./e2e/k8s/node
 	unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestStrimziInPods ./e2e/k8s/node

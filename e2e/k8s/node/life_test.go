@@ -4,6 +4,7 @@ package node
 
 import (
 	"encoding/json"
+	"flag"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -16,10 +17,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
-const (
-	deletions = 30
-	rollouts  = 10
-)
+var rollouts = flag.Int("rollouts", 10, "number of rollouts in TestNode, which deletes three times as many pods")
 
 // consumers are two Deployments of the same share consumer: one with the label, and one without. GROUP and LABEL differ.
 const consumers = `
@@ -76,6 +74,7 @@ func life(t *testing.T, logs string) {
 		}
 	}
 	ready()
+	deletions := 3 * *rollouts
 	for range deletions {
 		for _, group := range groups {
 			pod := run(t, "", "kubectl", "get", "pod", "-l", "app="+group, "--sort-by", "{.metadata.creationTimestamp}", "-o", "jsonpath={.items[0].metadata.name}")
@@ -83,7 +82,7 @@ func life(t *testing.T, logs string) {
 		}
 		ready()
 	}
-	for range rollouts {
+	for range *rollouts {
 		run(t, "", "kubectl", "rollout", "restart", "deployment/labelled", "deployment/bare")
 		ready()
 	}
@@ -92,7 +91,7 @@ func life(t *testing.T, logs string) {
 		awaitNoLag(t, c, group)
 	}
 	with, without := read(t, kept, "labelled"), read(t, kept, "bare")
-	t.Logf("%d deletions and %d rollouts of each Deployment; with the sidecar: %+v; without: %+v", deletions, rollouts, with, without)
+	t.Logf("%d deletions and %d rollouts of each Deployment; with the sidecar: %+v; without: %+v", deletions, *rollouts, with, without)
 	if with.Records == 0 || with.Failed > 0 || with.Lost > 0 {
 		t.Errorf("with the sidecar, acknowledgements were lost: %+v", with)
 	}

@@ -95,7 +95,7 @@ func node(t *testing.T) string {
 			t.Logf("%s", text)
 		}
 	})
-	run(t, "", "kubectl", "wait", "--for", "create", "--timeout", "60s", "node/real")
+	run(t, "", "kubectl", "wait", "--for", "create", "--timeout", "5m", "node/real") // the images are imported first
 	run(t, "", "kubectl", "wait", "--for", "condition=Ready", "--timeout", "120s", "node/real")
 	return filepath.Join(dir, "logs")
 }
