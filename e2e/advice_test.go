@@ -148,10 +148,14 @@ func (r *adviceRig) outlastTheLock(advice string) {
 func (r *adviceRig) hangingJava(pod, offset int) (byGroup map[string]*client.Client) {
 	byGroup = map[string]*client.Client{}
 	for _, group := range []string{r.treated, r.control} {
-		byGroup[group] = start(r.T, client.Spec{Kind: client.Java, Bootstrap: r.pods[pod].Bootstrap(), Topic: r.topic, Group: group,
-			ID: fmt.Sprint("java-", len(byGroup)), Mode: client.Explicit, Defaults: true, Work: time.Millisecond, Hang: offset})
+		byGroup[group] = r.hangingMember(pod, group, fmt.Sprint("java-", len(byGroup)), offset)
 	}
 	return byGroup
+}
+
+func (r *adviceRig) hangingMember(pod int, group, id string, offset int) *client.Client {
+	return start(r.T, client.Spec{Kind: client.Java, Bootstrap: r.pods[pod].Bootstrap(), Topic: r.topic, Group: group,
+		ID: id, Mode: client.Explicit, Defaults: true, Work: time.Millisecond, Hang: offset})
 }
 
 // undone compares the records that wait some time after the advice.
@@ -168,13 +172,26 @@ func (r *adviceRig) undone(stop func() int) {
 
 func adviceForFullWindow(t *testing.T, c *kafka.Cluster) {
 	r := newAdviceRig(t, c, 2, 1, map[string]string{lockSetting: "5000", sharelag.Window: "100"})
-	for group, java := range r.hangingJava(0, 10) {
+	const stuckOffset = 10
+	stuckMembers := r.hangingJava(0, stuckOffset)
+	for group, java := range stuckMembers {
 		r.produceTo(20, 0)
 		testkit.Within(t, 3*time.Minute, "a Renew in "+group, func() bool { return hasRenewed(java) })
 	}
 	r.member(1, takes(0))
 	stop := r.warmUp(10, 20)
+
 	r.follow(strings.Replace(r.advice("blocked", "change: reject"), ", dry_run: true", "", 1)) // as the advice says
+	testkit.Within(t, time.Minute, "the rule alone to move the start offset past the record", func() bool {
+		startOffsets, _, err := r.cluster.ShareOffsets(t.Context(), r.treated, r.topic, r.partitions)
+		noError(t, err)
+		return startOffsets[0] > stuckOffset
+	})
+
+	// The advice also names a restart. Until then, the member may win the whole window again and again, and let it
+	// lapse. The member of the control group keeps its record, which is the harm that is compared.
+	noError(t, stuckMembers[r.treated].Kill())
+	r.hangingMember(0, r.treated, "java-restarted", stuckOffset)
 	r.undone(stop)
 }
 
