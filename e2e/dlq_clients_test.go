@@ -66,10 +66,12 @@ func clientsReject(t *testing.T, c *kafka.Cluster, kinds []client.Kind) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if out, err := exec.CommandContext(ctx, program, "explain", name+"/0/0", "--group", last,
-		p.Audit).CombinedOutput(); !strings.Contains(string(out), "dead-lettered") {
-		t.Errorf("explain does not know the dead letter: %v\n%s", err, out)
-	}
+	testkit.EventuallyAll(t, func(a *testkit.Attempt) { // the audit event is written after the response
+		out, err := exec.CommandContext(ctx, program, "explain", name+"/0/0", "--group", last, p.Audit).CombinedOutput()
+		if !strings.Contains(string(out), "dead-lettered") {
+			a.Errorf("explain does not know the dead letter: %v\n%s", err, out)
+		}
+	})
 
 	letters, err := deadletter.Read(ctx, c.Bootstrap(), "dlq."+name)
 	if err != nil {
