@@ -6,17 +6,13 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/ackproxy/ackproxy/internal/certs/certgen"
 )
 
-// UTC makes the output use UTC and long dashes.
-func UTC(t *testing.T) {
+// UseUTF8 makes the output use long dashes.
+func UseUTF8(t *testing.T) {
 	t.Setenv("LC_ALL", "C.UTF-8")
-	local := time.Local
-	time.Local = time.UTC
-	t.Cleanup(func() { time.Local = local })
 }
 
 // RunWithStdin runs a command with in as standard input.

@@ -17,7 +17,7 @@ import (
 )
 
 func TestExplain(t *testing.T) {
-	clitest.UTC(t)
+	clitest.UseUTF8(t)
 	want, err := os.ReadFile("testdata/trouble.txt")
 	if err != nil {
 		t.Fatal(err)
@@ -133,7 +133,7 @@ func TestExplainRunningProxy(t *testing.T) {
 }
 
 func TestNothingToExplain(t *testing.T) {
-	clitest.UTC(t)
+	clitest.UseUTF8(t)
 	for args, want := range map[string]string{
 		"orders.v1/4/9":                   `nothing is known about orders.v1/4/9: the log covers 2026-01-15 09:21:00 to 2026-01-15 09:21:40. Source: the audit log of proxy "orders-7d9f". Events from other proxies, if any, are not included.`,
 		"orders.v1/4/1048 --group others": `in group "others"; groups that received the record: "orders", "billing"`,

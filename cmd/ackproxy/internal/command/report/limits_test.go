@@ -10,7 +10,7 @@ import (
 )
 
 func TestReportBeginsWithAPause(t *testing.T) {
-	clitest.UTC(t)
+	clitest.UseUTF8(t)
 	l := healthy()
 	for _, pod := range []string{"pod-a", "pod-b"} {
 		l.Member(pod).Limited(600, 1800, event.ReasonRule, logtest.PauseByRule+`,"until":`+l.Stamp(90000))
@@ -62,7 +62,7 @@ func TestNamesInALimitStayText(t *testing.T) {
 }
 
 func TestLimitThatIsNoLongerReportedHasNotEnded(t *testing.T) {
-	clitest.UTC(t)
+	clitest.UseUTF8(t)
 	m := logtest.Sidecar("a")
 	m.Deliver(1, 0, 9, 1).Ack(2, "accept")
 	m.Limited(60, 120, event.ReasonRule, logtest.PauseByRule)

@@ -70,7 +70,7 @@ func parse(t *testing.T, r clitest.Result) (d struct {
 }
 
 func TestHealthy(t *testing.T) {
-	clitest.UTC(t)
+	clitest.UseUTF8(t)
 	const want = `No findings in 1,000 deliveries (2 proxies), 2026-01-15 09:00:00 to 09:09:54 UTC. Not checked: Backlog.
 Lag: not known. New dead letters: 0.
 
@@ -153,7 +153,7 @@ func TestAgesCountFromTheEndOfTheLog(t *testing.T) {
 }
 
 func TestNothingToReportOnIsNotCalm(t *testing.T) {
-	clitest.UTC(t)
+	clitest.UseUTF8(t)
 	for flags, want := range map[string]string{
 		"--group biling":     `no deliveries to group "biling". It has deliveries to group "billing".`,
 		"--topic order":      `no deliveries from topic "order". It has deliveries from topic "orders".`,

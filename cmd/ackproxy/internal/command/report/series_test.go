@@ -14,7 +14,7 @@ import (
 
 // timelineIn returns the lines of the first timeline, with single spaces.
 func timelineIn(t *testing.T, log string, args ...string) (lines []string) {
-	clitest.UTC(t)
+	clitest.UseUTF8(t)
 	_, text, _ := strings.Cut(clitest.RunWithStdin(log, append([]string{"report"}, args...)...).Out, "Timeline of ")
 	text, _, _ = strings.Cut(text, "\n\n")
 	for line := range strings.Lines(text) {
@@ -127,7 +127,7 @@ func TestSeriesAddUpToTheCounts(t *testing.T) {
 }
 
 func TestInjectedFaultsComeFirst(t *testing.T) {
-	clitest.UTC(t)
+	clitest.UseUTF8(t)
 	l := healthy()
 	for i := range int64(2) {
 		l.Member("pod-a").Deliver(float64(600+5*i), 1000+i, 1000+i, 1).Ack(float64(601+5*i), "accept", logtest.Accepted,

@@ -64,7 +64,7 @@ func sevenIncidents() *logtest.Log {
 }
 
 func TestSevenIncidentsFitOnTwoScreens(t *testing.T) {
-	clitest.UTC(t)
+	clitest.UseUTF8(t)
 	out := clitest.RunWithStdin(sevenIncidents().String(), "report", "-").Out
 	t.Log(out)
 

@@ -16,7 +16,7 @@ import (
 )
 
 func TestTailText(t *testing.T) {
-	clitest.UTC(t)
+	clitest.UseUTF8(t)
 	want, err := os.ReadFile("testdata/tail.txt")
 	if err != nil {
 		t.Fatal(err)
