@@ -157,10 +157,8 @@ vet:
 	go vet -tags nochaos ./cmd/ackproxy
 	go vet -C packaging/image .
 
-# staticcheck 2026.1 cannot read the packages of Go 1.27, so a newer Go downloads 1.26 for it.
-STATICCHECK_GO = $(if $(filter go1.26%,$(shell GOTOOLCHAIN=$(GOTOOLCHAIN) go env GOVERSION)),,GOTOOLCHAIN=go1.26.8)
 staticcheck:
-	$(STATICCHECK_GO) .ci/tool staticcheck -tags dist,simulation,targets ./...
+	.ci/tool staticcheck -tags dist,simulation,targets ./...
 
 lint-scripts: ## run ruff, mypy, ESLint and tsc
 	.ci/lint/run

@@ -15,9 +15,6 @@ updates:
     groups:
       go:
         patterns: ["*"]
-    ignore:
-      - dependency-name: github.com/pires/go-proxyproto
-        versions: [">= 0.16.0"] # it needs Go 1.26.9, and any Go 1.26 must build ackproxy
 
   - package-ecosystem: github-actions
     directory: /
