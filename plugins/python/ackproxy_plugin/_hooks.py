@@ -6,16 +6,14 @@ from collections.abc import Awaitable, Callable
 from concurrent.futures import Future
 from functools import cache
 from threading import Lock, Thread
-from typing import TypeVar
 
 from ._log import warn
 from ._policy import traits_of
 
-_Argument = TypeVar("_Argument")
-_Result = TypeVar("_Result")
 
-
-def call(name: str, hook: Callable[[_Argument], _Result | Awaitable[_Result]], argument: _Argument) -> _Result:
+def call[Argument, Result](
+    name: str, hook: Callable[[Argument], Result | Awaitable[Result]], argument: Argument
+) -> Result:
     """Returns the result of a hook once it has run to its end."""
     result = hook(argument)
     while inspect.isawaitable(result):  # an async decorator may return the coroutine that it wraps
@@ -42,8 +40,8 @@ def _generator_error(name: str) -> TypeError:
     return TypeError(f"{name} is a generator, so its body would never run (use return instead of yield)")
 
 
-def _wait(awaitable: Awaitable[_Result]) -> _Result:
-    outcome: Future[_Result] = Future()
+def _wait[Result](awaitable: Awaitable[Result]) -> Result:
+    outcome: Future[Result] = Future()
 
     async def run() -> None:
         try:

@@ -2,11 +2,11 @@
 
 from collections.abc import Awaitable, Callable, Collection
 from dataclasses import dataclass
-from typing import Any, Protocol, TypeAlias, runtime_checkable
+from typing import Any, Protocol, runtime_checkable
 
 from . import policy_pb2 as pb
 
-Config: TypeAlias = dict[str, Any]
+Config = dict[str, Any]  # a "type" statement would break Config(…) in the tests of a plugin
 """The setting config of the policy. It is empty if there is none."""
 
 
@@ -46,8 +46,8 @@ class LapseObserver(Protocol):
         """Is called like observe, and in order with it."""
 
 
-Plugin: TypeAlias = Policy | Observer | DeliveryObserver | LapseObserver
-Factory: TypeAlias = Callable[[Config], Plugin | Awaitable[Plugin]]
+type Plugin = Policy | Observer | DeliveryObserver | LapseObserver
+type Factory = Callable[[Config], Plugin | Awaitable[Plugin]]
 
 
 @dataclass(frozen=True)

@@ -3,14 +3,13 @@
 from collections.abc import Callable
 from contextvars import ContextVar
 from functools import cached_property
-from typing import TypeAlias
 
 from . import policy_pb2 as pb
 from ._acks import Ack, acks
 from ._hooks import call
 from ._policy import Policy, assume_missing_limit, traits_of, wants
 
-Fetch: TypeAlias = Callable[[list[Ack]], list[pb.Record]]
+type Fetch = Callable[[list[Ack]], list[pb.Record]]
 """Returns those of the records that ackproxy has."""
 
 _READ_AHEAD = 1 << 20  # bytes

@@ -23,9 +23,7 @@ class PolicyService:
 
     def __init__(self, factory: Factory, name: str, budget: timedelta | None) -> None:
         self._factory = factory
-        self._description = pb.ConfigureResponse(name=name)
-        if budget is not None:  # the constructors of protobuf 5 take no timedelta
-            self._description.budget.FromTimedelta(budget)
+        self._description = pb.ConfigureResponse(name=name, budget=budget)
         # The factory and decide share a thread, as connections of sqlite3 need.
         self._worker = ThreadPoolExecutor(max_workers=1)
 
