@@ -20,7 +20,7 @@ import (
 )
 
 const dlqUsage = `Have a share group on a real broker reject large records while the dead-letter cluster does not answer, and watch the
-resident memory of ackproxy. Needs Java 17, and Maven the first time.
+resident memory of ackproxy. Needs Java 25, and Maven the first time.
 
   go run ./bench dlq -time 20s`
 

@@ -24,7 +24,7 @@ import (
 // all proxies are due at the same moments, which needs the most memory.
 func BenchmarkAuditor(b *testing.B) {
 	c, err := kafka.Boot(b.Context(), kafka.Options{Version: kafka.Versions[0], Nodes: 1, Patience: time.Minute})
-	noError(b, err, kafka.Need("time", "apt-get install time"))
+	noError(b, err, kafka.Need("time", "time"))
 	defer c.Close()
 	d := b.TempDir()
 	key := signingKeys(b, d)

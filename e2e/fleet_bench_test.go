@@ -105,7 +105,7 @@ func benchPage(b *testing.B, f *simulatedFleet, from string) {
 func benchExplain(b *testing.B, f *simulatedFleet, from string) {
 	topic, err := kafkalog.Open("audit", f.producer.Options)
 	program, err2 := gateway.Program()
-	noError(b, err, err2, kafka.Need("time", "apt-get install time"))
+	noError(b, err, err2, kafka.Need("time", "time"))
 	defer topic.Close()
 	var read, peak, cpu float64
 	for i := range int64(20) {

@@ -57,15 +57,14 @@ func ModuleRoot() (string, error) {
 // Need returns an error if a program is missing. The error says what to install.
 func Need(program, install string) error {
 	if _, err := exec.LookPath(program); err != nil {
-		return fmt.Errorf("%s is not installed, and the end-to-end tests cannot run without it: install %s (Debian: apt-get install %s)",
-			program, install, install)
+		return fmt.Errorf("%s is not installed, and the end-to-end tests cannot run without it: install %s", program, install)
 	}
 	return nil
 }
 
 // Jars returns the directory with the jars of a release. If the cache does not have them, Maven downloads them.
 func Jars(ctx context.Context, version string) (string, error) {
-	if err := errors.Join(Need("java", "openjdk-17-jdk-headless"), Need("javac", "openjdk-17-jdk-headless")); err != nil {
+	if err := errors.Join(Need("java", "JDK 25"), Need("javac", "JDK 25")); err != nil {
 		return "", err
 	}
 	return Dependencies(ctx, "kafka-"+version, pom, "-Dkafka.version="+version)
@@ -132,7 +131,7 @@ func Hash(text []byte) string {
 // Venv returns the directory of a Python environment with the packages of a requirements file. If the cache does not
 // have it, pip downloads them.
 func Venv(ctx context.Context, requirements string) (dir string, err error) {
-	if err := Need("python3", "python3 python3-venv"); err != nil {
+	if err := Need("python3", "Python 3.15"); err != nil {
 		return "", err
 	}
 	text, err := os.ReadFile(requirements)

@@ -20,7 +20,7 @@ import (
 )
 
 // Version is the release that the tests run.
-const Version = "26.7.3"
+const Version = "26.8.4"
 
 // The administrator of the realm master.
 const (
@@ -34,7 +34,7 @@ const startTimeout = 10 * time.Minute
 func Install(ctx context.Context) (string, error) {
 	const home = "keycloak-" + Version
 	cached, err := kafka.Cached(home, func(dir string) error {
-		err := errors.Join(kafka.Need("mvn", "maven"), kafka.Need("java", "openjdk-17-jdk-headless"))
+		err := errors.Join(kafka.Need("mvn", "maven"), kafka.Need("java", "JDK 25"))
 		if err != nil {
 			return err
 		}

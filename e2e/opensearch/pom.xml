@@ -4,9 +4,9 @@
   <artifactId>opensearch</artifactId>
   <version>1</version>
   <packaging>pom</packaging>
-  <!-- The jars of the server and its HTTP transport. OpenSearch 3 needs Java 21. -->
+  <!-- The jars of the server and its HTTP transport. -->
   <properties>
-    <opensearch.version>2.19.6</opensearch.version>
+    <opensearch.version>3.10.1</opensearch.version>
   </properties>
   <dependencies>
     <dependency>
@@ -22,12 +22,12 @@
     <dependency>
       <groupId>org.apache.logging.log4j</groupId>
       <artifactId>log4j-api</artifactId>
-      <version>2.25.5</version>
+      <version>2.26.1</version>
     </dependency>
     <dependency>
       <groupId>org.apache.logging.log4j</groupId>
       <artifactId>log4j-core</artifactId>
-      <version>2.25.5</version>
+      <version>2.26.1</version>
     </dependency>
   </dependencies>
   <build>
@@ -36,7 +36,7 @@
         <plugin>
           <groupId>org.apache.maven.plugins</groupId>
           <artifactId>maven-dependency-plugin</artifactId>
-          <version>3.8.1</version>
+          <version>3.11.0</version>
         </plugin>
       </plugins>
     </pluginManagement>

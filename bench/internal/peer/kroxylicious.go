@@ -44,7 +44,7 @@ const (
 // Kroxylicious returns the newest release on Maven Central, from the cache. With install, it is fetched if it is
 // missing. It always listens on all addresses, so it runs only in its own network namespace (fenced).
 func Kroxylicious(ctx context.Context, install, fenced bool) (*Peer, error) {
-	if err := kafka.Need("java", "openjdk-17-jdk-headless"); err != nil {
+	if err := kafka.Need("java", "JDK 25"); err != nil {
 		return nil, err
 	}
 	jars, err := kafka.Cached("bench-kroxylicious-"+kroxyliciousVersion, func(dir string) error {
@@ -73,7 +73,7 @@ func Kroxylicious(ctx context.Context, install, fenced bool) (*Peer, error) {
 }
 
 func fetchKroxylicious(ctx context.Context, dir string) error {
-	if err := errors.Join(kafka.Need("mvn", "maven"), kafka.Need("javac", "openjdk-17-jdk-headless")); err != nil {
+	if err := errors.Join(kafka.Need("mvn", "maven"), kafka.Need("javac", "JDK 25")); err != nil {
 		return err
 	}
 	at := Place{Dir: dir}
