@@ -17,7 +17,7 @@ jobs:
     runs-on: ubuntu-24.04
     # Debian has Chromium as a package, and Ubuntu only as a snap. The tests kill processes, which --init reaps.
     container:
-      image: golang:1.26-bookworm
+      image: golang:1.27-bookworm
       options: --init --cap-add SYS_ADMIN --cap-add NET_ADMIN # the tests of AWS's library run in a network of their own
     timeout-minutes: 60
     steps:
@@ -37,6 +37,7 @@ jobs:
       - uses: mamba-org/setup-micromamba@v3 # .ci/tool downloads Helm and the linters with it
         with:
           init-shell: none
+      - uses: ./.github/actions/languages
       - run: .ci/run
 
   # README's two commands. This job has never run: macOS has only been imitated on Linux.
@@ -49,6 +50,6 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-go@v6
         with:
-          go-version: "1.26"
+          go-version: "1.27"
       - run: make demo DEMO=--once
       - run: make test

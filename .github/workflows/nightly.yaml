@@ -11,7 +11,7 @@ permissions:
 jobs:
   test-all:
     runs-on: ubuntu-24.04
-    # ci.yaml gives the reasons for this container. Its Go is the one of the published binaries.
+    # ci.yaml gives the reasons for this container.
     container:
       image: golang:1.27-bookworm
       options: --init --cap-add SYS_ADMIN --cap-add NET_ADMIN
@@ -32,6 +32,7 @@ jobs:
       - uses: mamba-org/setup-micromamba@v3 # .ci/tool downloads Helm and the linters with it
         with:
           init-shell: none
+      - uses: ./.github/actions/languages
       - run: git config --global --add safe.directory "$PWD"
       - run: make test-all
       - name: Build the packages of all systems
@@ -54,7 +55,7 @@ jobs:
   flaky:
     runs-on: ubuntu-24.04
     container:
-      image: golang:1.26-bookworm
+      image: golang:1.27-bookworm
       options: --init --cap-add SYS_ADMIN --cap-add NET_ADMIN
     timeout-minutes: 90 # a package that hangs at the end of the search takes 15 minutes more
     steps:
