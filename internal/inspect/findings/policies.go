@@ -62,8 +62,8 @@ func policyNotes(
 	return notes
 }
 
-const renewingMemberAdvice = "A Java consumer that is stuck on the record fetches nothing until its own work " +
-	"ends, so it may need a restart."
+const renewingMemberAdvice = "A Java consumer that is stuck on the record processes no other records, and " +
+	"those that it still fetches lapse. Restart it."
 
 // settledRenewNotes names the members that have renewed a settled record within the last lock of their log.
 func settledRenewNotes(v *ledger.View) (notes []string) {
