@@ -142,7 +142,11 @@ func Venv(ctx context.Context, requirements string) (dir string, err error) {
 	if err != nil {
 		return "", err
 	}
-	name := "python-" + Hash(text)
+	version, err := exec.CommandContext(ctx, "python3", "--version").Output()
+	if err != nil {
+		return "", fmt.Errorf("python3 --version: %w", err)
+	}
+	name := "python-" + Hash(append(version, text...)) // an environment keeps the Python that has created it
 	dir = filepath.Join(cache, name)
 	// An environment contains its own path, so it cannot be built elsewhere and renamed. A separate file marks it as
 	// complete.

@@ -39,7 +39,7 @@ func Install(ctx context.Context) (string, error) {
 			return err
 		}
 
-		err = kafka.Run(ctx, "mvn", "-q", "-B", "-ntp", "org.apache.maven.plugins:maven-dependency-plugin:3.8.1:unpack",
+		err = kafka.Run(ctx, "mvn", "-q", "-B", "-ntp", "org.apache.maven.plugins:maven-dependency-plugin:3.11.0:unpack",
 			"-Dartifact=org.keycloak:keycloak-quarkus-dist:"+Version+":zip", "-DoutputDirectory="+dir,
 			"-DmarkersDirectory="+dir)
 		if err != nil {

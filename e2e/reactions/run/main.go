@@ -91,7 +91,7 @@ func markdown(version string, t reactions.Table) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "Tested with Apache Kafka %s, one error at a time. The time is how long it took, at most, until the broker accepted an\n"+
 		"acknowledgement again.\n\n", version)
-	b.WriteString("| answer to | error | Java 4.4.0 | librdkafka 2.16.1 | franz-go |\n|---|---|---|---|---|\n")
+	b.WriteString("| answer to | error | Java 4.4.0 | librdkafka 2.16 | franz-go |\n|---|---|---|---|---|\n")
 	for _, r := range rows {
 		fmt.Fprintf(&b, "| %s | %s |", r.to, strings.Join(r.errors, ", "))
 		for i, what := range r.what {
