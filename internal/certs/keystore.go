@@ -107,8 +107,10 @@ func jksDigest(content []byte, password string) []byte {
 }
 
 func (s Secrets) convertJKSToPEM(data []byte, isTrustStore bool) (text []byte, err error) {
-	// The library knows neither JCEKS nor passwords beyond Latin-1, so the digest is verified here.
-	reader := bytes.NewReader(slices.Concat(magicJKS, data[len(magicJKS):]))
+	// The library knows neither JCEKS nor passwords beyond Latin-1, so the digest is verified here. The first load only
+	// finds the digest, because other bytes may follow it.
+	asJKS := slices.Concat(magicJKS, data[len(magicJKS):])
+	reader := bytes.NewReader(asJKS)
 	store := keystore.New(keystore.WithOrderedAliases(), keystore.WithCaseExactAliases())
 	err = store.Load(reader, nil)
 	if err != nil && !strings.Contains(err.Error(), "invalid digest") { // the library has no type for this error
@@ -119,6 +121,12 @@ func (s Secrets) convertJKSToPEM(data []byte, isTrustStore bool) (text []byte, e
 	skipsDigest := isTrustStore && s.StorePassword == "" // as Java does
 	if !skipsDigest && !bytes.HasPrefix(data[digestAt:], jksDigest(data[:digestAt], s.StorePassword)) {
 		return nil, errStorePassword
+	}
+
+	// The library keeps the entries only if it can verify the digest itself.
+	copy(asJKS[digestAt:], jksDigest(asJKS[:digestAt], ""))
+	if err := store.Load(bytes.NewReader(asJKS), nil); err != nil {
+		return nil, fmt.Errorf("loading the JKS store: %w", err)
 	}
 	if isTrustStore {
 		return trustedCertsFromJKS(store), nil
