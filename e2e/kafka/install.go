@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	_ "embed"
@@ -11,6 +12,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 
 	"github.com/gofrs/flock"
 )
@@ -131,7 +133,8 @@ func Hash(text []byte) string {
 // Venv returns the directory of a Python environment with the packages of a requirements file. If the cache does not
 // have it, pip downloads them.
 func Venv(ctx context.Context, requirements string) (dir string, err error) {
-	if err := Need("python3", "Python 3.15"); err != nil {
+	python, version, err := findPython(ctx, filepath.Dir(requirements))
+	if err != nil {
 		return "", err
 	}
 	text, err := os.ReadFile(requirements)
@@ -142,21 +145,35 @@ func Venv(ctx context.Context, requirements string) (dir string, err error) {
 	if err != nil {
 		return "", err
 	}
-	version, err := exec.CommandContext(ctx, "python3", "--version").Output()
-	if err != nil {
-		return "", fmt.Errorf("python3 --version: %w", err)
-	}
-	name := "python-" + Hash(append(version, text...)) // an environment keeps the Python that has created it
+	name := "python-" + Hash(append(text, version...)) // an environment keeps the Python that has created it
 	dir = filepath.Join(cache, name)
 	// An environment contains its own path, so it cannot be built elsewhere and renamed. A separate file marks it as
 	// complete.
 	_, err = Cached(name+"-ready", func(string) error {
-		if err := Run(ctx, "python3", "-m", "venv", "--clear", dir); err != nil {
-			return errors.Join(errors.New("python3 needs its venv module (Debian: apt-get install python3-venv)"), err)
+		if err := Run(ctx, python, "-m", "venv", "--clear", dir); err != nil {
+			return err
 		}
 		return Run(ctx, filepath.Join(dir, "bin", "python"), "-m", "pip", "install", "-q", "--no-deps", "-r", requirements)
 	})
 	return dir, err
+}
+
+// findPython returns the path and version of python3, or of the Python that a file .python-version in dir names.
+func findPython(ctx context.Context, dir string) (path, version string, err error) {
+	pinned, err := os.ReadFile(filepath.Join(dir, ".python-version"))
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
+		return "", "", err
+	}
+	name := "python" + cmp.Or(strings.TrimSpace(string(pinned)), "3")
+
+	cmd := exec.CommandContext(ctx, name, "-c", "import sys; print(sys.executable); print(sys.version)")
+	cmd.Dir = dir // where pyenv looks for the same file
+	out, err := cmd.Output()
+	if err != nil {
+		return "", "", fmt.Errorf("the packages of %s need %s in PATH: %w", dir, name, err)
+	}
+	path, version, _ = strings.Cut(string(out), "\n")
+	return path, version, nil
 }
 
 // Run runs a program to its end. If it fails, the error has its output.

@@ -5,6 +5,9 @@ runs:
   steps:
     - shell: bash
       run: |
+        # ClickHouse needs an older Python. A later entry comes first in PATH.
+        micromamba create -q -y -p "$RUNNER_TEMP/chdb" -c conda-forge "python=$(cat e2e/clients/chdb/.python-version)"
+        echo "$RUNNER_TEMP/chdb/bin" >>"$GITHUB_PATH"
         prefix=$RUNNER_TEMP/languages
         micromamba create -q -y -p "$prefix" -c conda-forge python=3.15 openjdk=25 nodejs=26 maven
         echo "$prefix/bin" >>"$GITHUB_PATH"
