@@ -20,7 +20,7 @@ import (
 )
 
 // Version is the release that the tests run.
-const Version = "26.8.4"
+const Version = "26.7.3"
 
 // The administrator of the realm master.
 const (
