@@ -94,7 +94,7 @@ func (r *keycloakRig) config(name, credentials string) string {
 
 func (r *keycloakRig) wantNoSecret(t *testing.T, output string) {
 	t.Helper()
-	if strings.Contains(output, "eyJ") || strings.Contains(output, clientSecret) {
+	if oauthtest.ContainsJWT(output) || strings.Contains(output, clientSecret) {
 		t.Errorf("got a JWT or the client secret in:\n%s", output)
 	}
 	for _, assertion := range r.assertions {
