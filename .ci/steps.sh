@@ -22,7 +22,7 @@ step() {
   shift
   times=$(mktemp -p "$results")
   echo "$target" >"$times.running"
-  { time nice -n "$niceness" "${make[@]}" --no-print-directory "$@" 2>&1 | sed -u "s/^/$target: /"; } 2>"$times" || result=FAILED
+  { time .ci/once nice -n "$niceness" "${make[@]}" --no-print-directory "$@" 2>&1 | sed -u "s/^/$target: /"; } 2>"$times" || result=FAILED
   echo "$target $result $(cat "$times")" >>"$results/steps"
   rm "$times.running"
   [ $result = ok ]

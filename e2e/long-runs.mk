@@ -8,6 +8,7 @@
 #
 # For "make release-check", NAME.needs lists what a check needs beyond "make test-all": root, namespaces or a program.
 # NAME.release sets fewer seeds or rounds. It must drop no scenario, and shorten no wait that a promise needs.
+# A check of several long commands runs each through .ci/once, so that it resumes after those that have passed.
 # Of the checks that mostly wait, it runs three side by side, and then two of the busy ones, each list in its order: the
 # longest first. Any other check runs alone. That is the place for one that fills the machine, because others have deadlines.
 WAITING = k8s-pods rules logins slow-brokers keycloak long-outage slow-dns withhold advice quiet
@@ -36,7 +37,11 @@ withhold: ## check: withhold random acknowledgements for SECONDS (600), and comp
 	go run ./e2e/run withhold -seconds $(SECONDS)
 
 rules: ## check: test with each client what rules save, cost, pause and limit, beside groups without a proxy (45 minutes)
-	go test -tags rules -v -count 1 -timeout 90m -run 'TestRules(Table|PartialOutage|Rate|CommitEach|CleanStop|ForFetches|FitTheLock|SlowStart|AtTheirEdges)' ./e2e
+	.ci/once go test -tags rules -v -count 1 -timeout 30m -run 'TestRules(FitTheLock|AtTheirEdges)' ./e2e
+	.ci/once go test -tags rules -v -count 1 -timeout 30m -run TestRulesSlowStart ./e2e
+	.ci/once go test -tags rules -v -count 1 -timeout 30m -run TestRulesForFetches ./e2e
+	.ci/once go test -tags rules -v -count 1 -timeout 30m -run 'TestRules(PartialOutage|Rate|CommitEach|CleanStop)' ./e2e
+	.ci/once go test -tags rules -v -count 1 -timeout 30m -run TestRulesTable ./e2e
 
 advice: ## check: paste each kind of command that report suggests, and compare the outcome with a control group (6 minutes)
 	go test -tags rules -v -count 1 -timeout 60m -run TestAdvice ./e2e
@@ -132,7 +137,7 @@ ROUNDS ?= 4
 # A release keeps all seeds, because they choose the settings and faults.
 audit-truth.release = RECORDS=4000
 audit-truth: ## check: check the audit log of RECORDS (10000) records under the settings and faults of each of SEEDS (1 to 10; 4 minutes each)
-	for seed in $(SEEDS); do go run ./e2e/run truth -records $(RECORDS) -rounds $(ROUNDS) -seed $$seed || exit 1; done
+	for seed in $(SEEDS); do .ci/once go run ./e2e/run truth -records $(RECORDS) -rounds $(ROUNDS) -seed $$seed || exit 1; done
 
 test-opensearch: ## check: store, search and export audit events in both formats with a real OpenSearch; needs a JDK, Maven, curl and jq
 	go test -vet=off -tags opensearch -count 1 -timeout 20m -v -run TestOpenSearch ./policy/audit
@@ -194,17 +199,17 @@ k8s-pods: ## check: test real pods with kubelet, containerd and runc, with RUNS 
 	go test -tags k8s -count 1 -run TestDownloads ./e2e/k8s/node
 	KUBERNETES_VERSION=1.34.3 e2e/k8s/cluster/build.sh
 	.ci/tool -n helm
-	unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestOnCall ./e2e/k8s/node
-	unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestNode ./e2e/k8s/node -rollouts $(RUNS)
-	unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestOlderCluster ./e2e/k8s/node
-	unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestAlerts ./e2e/k8s/node
-	unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestRulesInPods ./e2e/k8s/node
-	unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestPauseInPods ./e2e/k8s/node
-	unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestRolloutAfterResume ./e2e/k8s/node
-	unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestChaosInPods ./e2e/k8s/node
-	unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestPluginInPods ./e2e/k8s/node
-	unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestTeamsInPods ./e2e/k8s/node
-	unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestStrimziInPods ./e2e/k8s/node
+	.ci/once unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestOnCall ./e2e/k8s/node
+	.ci/once unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestNode ./e2e/k8s/node -rollouts $(RUNS)
+	.ci/once unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestOlderCluster ./e2e/k8s/node
+	.ci/once unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestAlerts ./e2e/k8s/node
+	.ci/once unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestRulesInPods ./e2e/k8s/node
+	.ci/once unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestPauseInPods ./e2e/k8s/node
+	.ci/once unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestRolloutAfterResume ./e2e/k8s/node
+	.ci/once unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestChaosInPods ./e2e/k8s/node
+	.ci/once unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestPluginInPods ./e2e/k8s/node
+	.ci/once unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestTeamsInPods ./e2e/k8s/node
+	.ci/once unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestStrimziInPods ./e2e/k8s/node
 
 k8s-plugin: export CLUSTER_PREBUILT = 1
 k8s-plugin: ## trial: the tests of k8s-pods for "kubectl ackproxy" and the ACLs of the roles, without building Kubernetes; needs root (20 minutes)

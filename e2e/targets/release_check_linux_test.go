@@ -53,7 +53,7 @@ type checkout struct {
 
 func newCheckout(t *testing.T, longRuns string) checkout {
 	c := checkout{t: t, dir: t.TempDir()}
-	for _, file := range []string{"Makefile", ".ci/release-check", ".ci/steps.sh"} {
+	for _, file := range []string{"Makefile", ".ci/once", ".ci/release-check", ".ci/steps.sh"} {
 		c.write(file, read(t, filepath.Join(root, file)))
 	}
 	c.write(".ci/run", "#!/bin/sh\necho ran\n")
@@ -280,9 +280,7 @@ messy: ## check: fails the first time
 	@echo ran; test -e bin/again || { touch bin/again stray; exit 1; }
 `)
 	c.releaseCheck("", false, "test-all messy", `^messy +not run`)
-	if err := os.Remove(filepath.Join(c.dir, "stray")); err != nil {
-		t.Fatal(err)
-	}
+	c.remove("stray")
 	c.releaseCheck("", false, "", `^messy +not run .* it has failed: see `)
 	c.releaseCheck("ONLY=messy", true, "messy", `^messy +passed .* after a failure on this commit`)
 }
@@ -301,4 +299,91 @@ last: ## check: comes afterwards
 
 	c.releaseCheck("", false, "test-all long", `^long +not run .* interrupted$`, `^last +not run .* not started$`)
 	c.releaseCheck("", true, "long last")
+}
+
+// inParts is a check of three parts, each of which adds its name to bin/parts. The second fails while bin/broken exists.
+const inParts = `
+parts: ## check: has three parts
+	@.ci/once sh -c 'echo first >>bin/parts; test ! -e bin/messy || touch stray'
+	@.ci/once sh -c 'echo second >>bin/parts; test ! -e bin/broken'
+	@.ci/once sh -c 'echo third >>bin/parts'
+`
+
+// wantParts checks which parts of inParts have run since the last call.
+func (c checkout) wantParts(want string) {
+	c.t.Helper()
+	if got := strings.Join(strings.Fields(read(c.t, filepath.Join(c.dir, "bin/parts"))), " "); got != want {
+		c.t.Errorf("the parts %q have run, want %q", got, want)
+	}
+	c.write("bin/parts", "")
+}
+
+func (c checkout) remove(file string) {
+	if err := os.Remove(filepath.Join(c.dir, file)); err != nil {
+		c.t.Fatal(err)
+	}
+}
+
+func TestCheckResumesAtItsFailedPart(t *testing.T) {
+	t.Parallel()
+	c := newCheckout(t, inParts)
+	c.write("bin/broken", "")
+	c.releaseCheck("", false, "test-all", `^parts +failed`)
+	c.wantParts("first second")
+
+	c.releaseCheck("ONLY=parts", false, "", `^parts +failed`)
+	c.wantParts("second")
+
+	c.remove("bin/broken")
+	c.releaseCheck("ONLY=parts", true, "", `^parts +passed .* after a failure .* parts that had passed before: 1$`)
+	c.wantParts("second third")
+
+	c.releaseCheck("ONLY=parts", true, "", `^parts +passed .* after a failure .*\.log$`)
+	c.wantParts("first second third")
+}
+
+func TestPartCountsOnlyForItsCommitAndGo(t *testing.T) {
+	t.Parallel()
+	c := newCheckout(t, inParts)
+	c.write("bin/broken", "")
+	c.write("bin/messy", "")
+	c.releaseCheck("", false, "test-all", `^parts +not run .* the checkout changed`)
+	c.wantParts("first second")
+
+	c.remove("bin/messy")
+	c.remove("stray")
+	c.releaseCheck("ONLY=parts", false, "", `^parts +failed`)
+	c.wantParts("first second")
+
+	c.withOtherGo().releaseCheck("ONLY=parts", false, "", `^parts +failed`)
+	c.wantParts("first second")
+
+	c.commit()
+	c.releaseCheck("ONLY=parts", false, "", `^parts +failed`)
+	c.wantParts("first second")
+}
+
+// The steps of test-all run side by side, and go on after a failure.
+func TestOnlyFailedStepsAreRepeated(t *testing.T) {
+	t.Parallel()
+	c := newCheckout(t, `
+good: ## tool: passes
+	@echo first >>bin/parts
+bad: ## tool: fails the first time
+	@echo second >>bin/parts; test -e bin/again || { touch bin/again; exit 1; }
+`)
+	c.write(".ci/run", `#!/usr/bin/env bash
+set -o pipefail
+. .ci/steps.sh
+step 0 bad
+status=$?
+step 0 good
+exit $status
+`)
+	c.commit()
+
+	c.releaseCheck("", false, "", `^test-all +failed`)
+	c.wantParts("second first")
+	c.releaseCheck("ONLY=test-all", true, "", `^test-all +passed .* after a failure`)
+	c.wantParts("second")
 }
