@@ -387,3 +387,19 @@ exit $status
 	c.releaseCheck("ONLY=test-all", true, "", `^test-all +passed .* after a failure`)
 	c.wantParts("second")
 }
+
+func TestCheckThatOutlivesItsRunnerIsNoPass(t *testing.T) {
+	t.Parallel()
+	c := newCheckout(t, `
+orphan: ## check: kills the runner the first time, and passes only in a changed checkout
+	@test -e bin/again || { touch bin/again; kill -KILL $$RUNNER; echo mended >tracked; }; test -s tracked
+`)
+	c.write(".ci/steps.sh", "export RUNNER=$$\n"+read(t, root+"/.ci/steps.sh"))
+	c.commit()
+	c.env = []string{"TMPDIR=" + t.TempDir()} // a killed runner leaves its files
+
+	c.releaseCheck("", false, "test-all") // returns once the check has closed its output
+
+	c.git("checkout", ".")
+	c.releaseCheck("", false, "", `^orphan +failed`)
+}
