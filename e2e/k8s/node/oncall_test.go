@@ -166,8 +166,12 @@ func (o *onCall) stageTrouble(t *testing.T) {
 	}
 	denial := acl().Deny("User:*").DenyHosts().Operations(kadm.OpWrite)
 	check(t, o.Allow(t.Context(), acl().Allow("User:*").AllowHosts().Operations(kadm.OpAll), denial))
-	check(t, o.Produce(t.Context(), "orders", partitions, 10))
-	// The canary's rules have a typo, so validate would rightly fail there.
+	// The canary's rules have a typo, so validate would rightly fail there. It can get all records of a round.
+	testkit.Within(t, 4*time.Minute, "a dead letter in the spool of a pod of billing", func() bool {
+		check(t, o.Produce(t.Context(), "orders", partitions, 10))
+		logs := script(t, o.dir, "kubectl logs -l app=billing -c ackproxy --tail -1")
+		return strings.Contains(logs, "wait in the spool")
+	})
 	waiting := regexp.MustCompile(`(?m)^(billing-\S+) .* \d+ waiting`)
 	out := o.awaitStatus(t, waiting.String())
 	t.Log("\n" + out)
