@@ -87,7 +87,7 @@ CHECKS = test-all $(shell sed -n 's/^\([^ :]*\):.* check: .*/\1/p' e2e/long-runs
 # plan has a line for each check in $(2), of which $(1) run side by side.
 plan = $(foreach check,$(2),'$(check)|$($(check).needs)|$($(check).release)|$(1)')
 release-plan:
-	@printf '%s\n' $(call plan,1,$(filter-out $(WAITING) $(BUSY),$(CHECKS))) $(call plan,3,$(WAITING)) $(call plan,2,$(BUSY))
+	@printf '%s\n' $(call plan,1,$(filter-out $(WAITING) $(BUSY),$(CHECKS))) $(call plan,4,$(WAITING)) $(call plan,2,$(BUSY))
 
 test-tools: ## run tests with the tools that they need, without the race detector; takes ONLY, too
 	@$(RUNTESTS) -p 3 -timeout 45m $(PACKAGES) $(TESTFLAGS)

@@ -9,9 +9,9 @@
 # For "make release-check", NAME.needs lists what a check needs beyond "make test-all": root, namespaces or a program.
 # NAME.release sets fewer seeds or rounds. It must drop no scenario, and shorten no wait that a promise needs.
 # A check of several long commands runs each through .ci/once, so that it resumes after those that have passed.
-# Of the checks that mostly wait, it runs three side by side, and then two of the busy ones, each list in its order: the
+# Of the checks that mostly wait, it runs four side by side, and then two of the busy ones, each list in its order: the
 # longest first. Any other check runs alone. That is the place for one that fills the machine, because others have deadlines.
-WAITING = k8s-pods rules logins slow-brokers keycloak long-outage slow-dns withhold advice quiet
+WAITING = k8s-pods rules logins slow-brokers long-outage slow-dns keycloak withhold advice quiet
 BUSY = audit-truth frameworks k8s-api fleet chaos-fixtures chaos-spring simulation memory-limit \
   crash chaos-runs restart incidents audit-faults machine-faults plugin-kill topic-names test-opensearch
 RUNS ?= 100
