@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/ackproxy/ackproxy/internal/testkit"
@@ -68,9 +69,17 @@ func topicTooSmall(f *dlqFixture) {
 func topicCompacted(f *dlqFixture) {
 	f.create(f.dlq, "cleanup.policy=compact")
 	f.start("topic: " + f.dlq)
-	f.keeps(kgo.KeyStringRecord("k", "v"), 1)
-	f.logged(f.dlq + ": cleanup.policy=compact")
+	f.produce(kgo.KeyStringRecord("k", "v"))
+	f.settle(f.join("g"), 1, policy.Reject)
+	f.logged("wait in the spool: the topic is compacted")
 	f.command("validate --online -c "+f.config, 1, f.dlq+": cleanup.policy=compact")
+
+	repair := []kadm.AlterConfig{{Name: "cleanup.policy", Value: new("delete")}}
+	_, err := kadm.NewClient(f.cluster.Client()).AlterTopicConfigs(f.ctx, repair, f.dlq)
+	f.must(err)
+	if l := f.read(f.dlq, 1)[0]; string(l.Value) != "v" {
+		f.Errorf("after the repair: got a dead letter with the value %q, want v", l.Value)
+	}
 }
 
 func limitLowered(f *dlqFixture) {

@@ -12,7 +12,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/sasl/plain"
 
 	"github.com/ackproxy/ackproxy/internal/kafka/kafkaclient"
 	"github.com/ackproxy/ackproxy/policy"
@@ -21,8 +23,9 @@ import (
 func TestCheck(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
+	r.setTopicConfig("dlq.orders", "retention.ms", "2592000000")
 	for name, configs := range map[string]map[string]*string{
-		"dead.large":   {keyMaxMessage: new("2000000")},
+		"dead.large":   {keyMaxMessage: new("2000000"), "retention.ms": new("-1")},
 		"dead.compact": {"cleanup.policy": new("compact,delete")},
 		"dead.short": {
 			"retention.ms":    new("60000"),
@@ -116,6 +119,11 @@ func TestCheckPermissions(t *testing.T) {
 		kfake.User("PLAIN", "blind", "p", settings),
 		kfake.User("PLAIN", "looker", "p", topic("orders", literal, kmsg.ACLOperationDescribe)))
 
+	r.read = []kgo.Opt{kgo.SASL(plain.Auth{User: "root", Pass: "p"}.AsMechanism())}
+	for _, name := range []string{"dlq.a", "dlq.b", "dlq.orders"} {
+		r.setTopicConfig(name, "retention.ms", "-1")
+	}
+
 	password := filepath.Join(t.TempDir(), "password")
 	if err := os.WriteFile(password, []byte("p"), 0o600); err != nil {
 		t.Fatal(err)
@@ -151,6 +159,7 @@ func TestCheckPermissions(t *testing.T) {
 		}
 	}
 
+	const creationHint = " (create: false prevents that)"
 	const willBeCreated = " will be created with its first dead letter" + creationHint
 	const unseen = ": write permission not checked, because "
 	for _, c := range []struct{ writer, topic, wrong, notes string }{

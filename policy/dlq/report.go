@@ -74,7 +74,6 @@ func (p *Policy) reportDeadLetter(it *deadLetterItem, deadLetter *letter.Letter)
 
 // onDeliveredFromSpool handles a dead letter that has reached its topic, perhaps without its payload.
 func (p *Policy) onDeliveredFromSpool(r *letter.Record, payloadStripped bool) {
-	p.warnOfTopicRisksAsync(r)
 	p.countProducedLetter(r)
 
 	// Its request may have timed out before the disk write finished, so nothing may know of it yet.

@@ -17,12 +17,20 @@ import (
 // admin returns a client for the actions of an operator.
 func (r *rig) admin() *kadm.Client {
 	r.t.Helper()
-	cl, err := kgo.NewClient(kgo.SeedBrokers(r.cluster.ListenAddrs()...))
+	cl, err := kgo.NewClient(append(r.read, kgo.SeedBrokers(r.cluster.ListenAddrs()...))...)
 	if err != nil {
 		r.t.Fatal(err)
 	}
 	r.t.Cleanup(cl.Close)
 	return kadm.NewClient(cl)
+}
+
+func (r *rig) setTopicConfig(topic, key, value string) {
+	r.t.Helper()
+	results, err := r.admin().AlterTopicConfigs(r.t.Context(), []kadm.AlterConfig{{Name: key, Value: &value}}, topic)
+	if err != nil || results[0].Err != nil {
+		r.t.Fatalf("setting %s of %s: %v, %v", key, topic, err, results)
+	}
 }
 
 // TestTopicIsMadeAnew: an operator empties a dead-letter topic by deleting it and creating it again.
@@ -124,12 +132,5 @@ func TestTopicIsThereAlready(t *testing.T) {
 
 	if n := fault.Hits(); n != 0 {
 		t.Errorf("requests to create the topic: got %d, want 0", n)
-	}
-}
-
-func TestNewTopicRefusesUncleanElections(t *testing.T) {
-	best := (&Config{Create: new(Create)}).topicConfigCandidates()[0]
-	if got := best["unclean.leader.election.enable"]; got == nil || *got != "false" {
-		t.Errorf("got the settings %v, want unclean.leader.election.enable=false", best)
 	}
 }

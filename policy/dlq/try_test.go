@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 
 	"github.com/ackproxy/ackproxy/internal/testkit"
+	"github.com/ackproxy/ackproxy/policy/dlq/internal/notices"
 )
 
 // TestWrongPassword: a wrong password is reported at the start, and the first Reject goes to the spool at once. After
@@ -62,7 +63,7 @@ func TestUnreachableBroker(t *testing.T) {
 		{syscall.ECONNREFUSED, "no broker can be reached: connection refused"},
 		{context.DeadlineExceeded, "no broker can be reached: no answer in time"},
 	} {
-		if got := describeConnectError(c.err); got != c.want {
+		if got := notices.DescribeConnectError(c.err); got != c.want {
 			t.Errorf("description of the error: got %q, want %q", got, c.want)
 		}
 	}

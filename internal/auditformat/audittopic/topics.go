@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"regexp"
 	"strconv"
 	"strings"
@@ -99,31 +98,19 @@ func (t Topics) createTopic(
 		retention = retention + extraIndexRetention
 	}
 
-	configs := []map[string]*string{{
-		"cleanup.policy": new("delete"), "message.timestamp.type": new("LogAppendTime"),
-		"retention.ms": new(strconv.FormatInt(retention.Milliseconds(), 10)),
-		// Kafka expires whole segments
-		"segment.ms": new(strconv.FormatInt(extraIndexRetention.Milliseconds()/2, 10)),
-	}}
-
-	optional := []string{"segment.ms", "message.timestamp.type"}
-	if t.Retention == 0 {
-		optional = append(optional, "retention.ms")
-	}
-
-	for _, key := range optional { // all combinations, so that only what is refused is given up
-		for _, with := range configs {
-			without := maps.Clone(with)
-			delete(without, key)
-			configs = append(configs, without)
-		}
+	milliseconds := func(d time.Duration) []string { return []string{strconv.FormatInt(d.Milliseconds(), 10)} }
+	settings := []kafkaclient.Setting{
+		{Key: "cleanup.policy", Values: []string{"delete"}, IsRequired: true},
+		{Key: "retention.ms", Values: milliseconds(retention), IsRequired: t.Retention != 0},
+		{Key: "message.timestamp.type", Values: []string{"LogAppendTime"}},
+		{Key: "segment.ms", Values: milliseconds(extraIndexRetention / 2)}, // Kafka expires whole segments
 	}
 
 	made, err := kafkaclient.NewTopic{
 		Name:       topic,
 		Partitions: partitions,
 		Replicas:   t.ReplicationFactor,
-		Configs:    configs,
+		Settings:   settings,
 	}.Create(ctx, client, validateOnly)
 	if made.Fallback != "" {
 		warn(made.Fallback)

@@ -30,8 +30,8 @@ type NewTopic struct {
 	Partitions int32
 	// Replicas is what the user has set. 0 means at least three, or one on each broker of a smaller cluster.
 	Replicas int16
-	// Configs has the settings to try, the best first. Older brokers and hosted clusters refuse some.
-	Configs []map[string]*string
+	// Settings has the most important first. Older brokers and hosted clusters refuse some.
+	Settings []Setting
 }
 
 // Created is the result of Create.
@@ -62,13 +62,9 @@ func (e *CreateError) Summary() string { return e.Error() }
 // Unwrap returns the code.
 func (e *CreateError) Unwrap() error { return e.Code }
 
-// Create creates the topic, or only asks whether that would work. It drops its own choices one by one while the cluster
-// refuses them.
+// Create creates the topic, or only asks whether that would work. It gives up those of its own choices that the cluster
+// refuses.
 func (t NewTopic) Create(ctx context.Context, client *kgo.Client, validateOnly bool) (Created, error) {
-	if t.Configs == nil {
-		t.Configs = []map[string]*string{nil}
-	}
-
 	plan, err := t.planReplicas(ctx, client)
 	if err != nil {
 		return Created{}, err
@@ -76,25 +72,23 @@ func (t NewTopic) Create(ctx context.Context, client *kgo.Client, validateOnly b
 
 	var refusal, reason error // the latest; and the latest that is not about the size of the cluster
 	for _, replicas := range plan.choices {
-		for _, configs := range t.Configs {
-			made, err := t.sendCreateRequest(ctx, client, replicas, configs, validateOnly)
-			if err == nil {
-				// A user without DescribeConfigs is not told the default.
-				got := max(replicas, made.ReplicationFactor, 1)
-				notes := []string{t.describeFallback(got < plan.expected, plan.expected, configs,
-					cmp.Or(reason, refusal)), plan.requirement.warningIfUnmet(t.Name, got)}
-				notes = slices.DeleteFunc(notes, func(note string) bool { return note == "" })
-				return Created{ID: made.ID, Fallback: strings.Join(notes, "; ")}, nil
+		result, err := t.negotiateSettings(ctx, client, replicas, validateOnly)
+		if err == nil {
+			// A user without DescribeConfigs is not told the default.
+			got := max(replicas, result.response.ReplicationFactor, 1)
+			notes := []string{
+				t.describeFallback(got < plan.expected, plan.expected, result.configs, cmp.Or(result.refusal, reason, refusal)),
+				plan.requirement.warningIfUnmet(t.Name, got),
 			}
+			notes = slices.DeleteFunc(notes, func(note string) bool { return note == "" })
+			return Created{ID: result.response.ID, Fallback: strings.Join(notes, "; ")}, nil
+		}
 
-			refusal = err
-			if errors.Is(err, kerr.InvalidReplicationFactor) {
-				break
-			}
-			if !errors.Is(err, kerr.InvalidConfig) && !errors.Is(err, kerr.PolicyViolation) {
-				return Created{}, err
-			}
+		refusal = err
+		if mayBeDueToSettings(err) {
 			reason = err
+		} else if !errors.Is(err, kerr.InvalidReplicationFactor) {
+			return Created{}, err
 		}
 	}
 
@@ -210,7 +204,7 @@ func (t NewTopic) describeFallback(
 		missing = append(missing, fmt.Sprint(wantedReplicas, " replicas"))
 	}
 
-	best := t.Configs[0]
+	best := firstValues(t.Settings)
 	for _, key := range slices.Sorted(maps.Keys(best)) {
 		if configs[key] == nil || *configs[key] != *best[key] {
 			missing = append(missing, key+"="+*best[key])

@@ -116,7 +116,7 @@ func TestReplicasOfNewTopics(t *testing.T) {
 				Name:       "audit",
 				Partitions: 1,
 				Replicas:   c.set,
-				Configs:    []map[string]*string{{"segment.ms": new("1")}, nil},
+				Settings:   []Setting{{Key: "segment.ms", Values: []string{"1"}}},
 			}
 
 			made, err := topic.Create(t.Context(), clientOf(t, cluster.ListenAddrs()...), false)

@@ -20,12 +20,11 @@ const maxBatchBytes = "1048588"
 // Create creates the topic, with no fewer replicas than the dead-letter topic has. An existing topic is no error. warn
 // is called with what the cluster has refused.
 func Create(ctx context.Context, client *kgo.Client, deadLetterTopic string, warn func(string)) error {
-	configs := []map[string]*string{
-		{"cleanup.policy": new("compact"), "max.message.bytes": new(maxBatchBytes)},
-		{"cleanup.policy": new("compact")},
-	}
+	topic := kafkaclient.NewTopic{Name: Topic, Partitions: 1, Settings: []kafkaclient.Setting{
+		{Key: "cleanup.policy", Values: []string{"compact"}, IsRequired: true},
+		{Key: "max.message.bytes", Values: []string{maxBatchBytes}},
+	}}
 
-	topic := kafkaclient.NewTopic{Name: Topic, Partitions: 1, Configs: configs}
 	letters, err := kafkaclient.Topic(ctx, client, deadLetterTopic)
 	if err == nil && len(letters.Partitions) > 0 && len(letters.Partitions[0].Replicas) > kafkaclient.SafeReplicas {
 		topic.Replicas = int16(len(letters.Partitions[0].Replicas))

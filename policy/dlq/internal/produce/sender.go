@@ -6,13 +6,11 @@ package produce
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	lru "github.com/hashicorp/golang-lru/v2"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -48,11 +46,10 @@ func Cost(deadLetter *letter.Record) int64 {
 
 // Options configure a Sender.
 type Options struct {
-	Small, Alone []kgo.Opt // options of the two kinds of clients, from Clients
-	// Create creates a topic; nil: missing topics are not created.
-	Create func(ctx context.Context, client *kgo.Client, topic string) error
-	Strip  bool                // remove the payload if it is too large for the topic
-	Run    func(f func()) bool // runs f on a goroutine; returns false if Close was called or is about to be
+	Small, Alone []kgo.Opt           // options of the two kinds of clients, from Clients
+	Topics       Topics              // nil: each dead letter is sent, whatever its topic
+	Strip        bool                // remove the payload if it is too large for the topic
+	Run          func(f func()) bool // runs f on a goroutine; returns false if Close was called or is about to be
 }
 
 // Sender produces dead letters to one cluster, with acks=all and idempotence. One client sends small dead letters in
@@ -63,11 +60,10 @@ type Options struct {
 // Only a dead letter that is too large for its topic is compressed: with gzip, which every client library reads, and
 // with zstd if that is not enough.
 type Sender struct {
-	options       Options
-	batched       *producer
-	unbatched     []*producer               // one for each of codecs
-	topicLocks    topicLocks                // serialises the unbatched producers for each topic
-	createResults *lru.Cache[string, error] // topics that were created, with the error if that failed
+	options    Options
+	batched    *producer
+	unbatched  []*producer // one for each of codecs
+	topicLocks topicLocks  // serialises the unbatched producers for each topic
 	// why the cluster refused the connection at the last attempt; nil: it did not, or there was no attempt yet
 	connectErr atomic.Pointer[error]
 }
@@ -78,7 +74,6 @@ var codecs = []kgo.CompressionCodec{kgo.NoCompression(), kgo.GzipCompression(), 
 // New returns a Sender. It does not contact a broker yet.
 func New(o Options) (*Sender, error) {
 	s := &Sender{options: o}
-	s.createResults, _ = lru.New[string, error](maxTrackedTopics) // fails only for sizes below 1
 	var err error
 	if s.batched, err = newProducer(o.Run, o.Small...); err != nil {
 		return nil, err
@@ -155,7 +150,11 @@ func (s *Sender) Produce(ctx context.Context, deadLetter *letter.Record, done fu
 		return
 	}
 
-	s.ensureTopic(ctx, deadLetter.Topic)
+	if err := s.admit(ctx, deadLetter.Topic); err != nil {
+		done(false, err)
+		return
+	}
+
 	alone := deadLetter.Size() > maxSharedRecordBytes
 	stripped := false
 
@@ -188,7 +187,8 @@ func (s *Sender) Produce(ctx context.Context, deadLetter *letter.Record, done fu
 			deadLetter.Strip(TooLarge)
 			s.produceInOwnBatch(ctx, deadLetter, codec, onResult)
 		default:
-			done(stripped, s.recordProduceFailure(deadLetter.Topic, err))
+			s.invalidateTopicAfter(err, deadLetter.Topic)
+			done(stripped, err)
 		}
 	}
 
@@ -305,44 +305,3 @@ func toKafkaRecord(deadLetter *letter.Record) *kgo.Record {
 	}
 	return r
 }
-
-// ensureTopic creates a topic if that is configured, at most once. It ignores errors, because the topic may exist
-// already. If it does not, producing to it will fail.
-func (s *Sender) ensureTopic(ctx context.Context, topic string) {
-	if s.options.Create == nil || s.createResults.Contains(topic) {
-		return
-	}
-	err := s.options.Create(ctx, s.batched.getOrCreateClient(), topic)
-	if errors.Is(err, kerr.TopicAlreadyExists) {
-		err = nil
-	}
-	s.createResults.Add(topic, err)
-}
-
-// recordProduceFailure is called after producing to a topic has failed. If the topic is missing, or could not be
-// created, the next call of ensureTopic tries again to create it. In the second case, the returned error says why.
-// After other errors ensureTopic does not try again, because it would wait for the controller, which may be down.
-func (s *Sender) recordProduceFailure(topic string, err error) error {
-	if err == nil || errors.Is(err, kerr.MessageTooLarge) {
-		return err
-	}
-	createErr, _ := s.createResults.Peek(topic)
-	if createErr != nil || errors.Is(err, kerr.UnknownTopicOrPartition) || errors.Is(err, kerr.UnknownTopicID) {
-		s.createResults.Remove(topic)
-	}
-	if createErr != nil {
-		err = &NotMadeError{Err: err, Why: createErr}
-	}
-	return err
-}
-
-// NotMadeError is an error from producing to a topic that could not be created.
-type NotMadeError struct{ Err, Why error }
-
-// Error gives both errors.
-func (e *NotMadeError) Error() string {
-	return fmt.Sprintf("%v, and the topic could not be made: %v", e.Err, e.Why)
-}
-
-// Unwrap returns the error from producing.
-func (e *NotMadeError) Unwrap() error { return e.Err }

@@ -4,6 +4,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/ackproxy/ackproxy/internal/util/shell"
 )
 
 const kubectlProgram = "kubectl ackproxy"
@@ -29,7 +31,7 @@ func ViaKubectl() bool { return kubectl != nil }
 func (k *Kubectl) programWithFlags() Program {
 	words := []string{kubectlProgram}
 	for _, flag := range k.Flags {
-		words = append(words, shellQuote(flag))
+		words = append(words, shell.Quote(flag))
 	}
 	return Program(strings.Join(words, " "))
 }

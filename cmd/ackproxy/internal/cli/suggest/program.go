@@ -5,6 +5,8 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+
+	"github.com/ackproxy/ackproxy/internal/util/shell"
 )
 
 // DemoDir begins the name of the directory in which a demo has a link to this program.
@@ -14,7 +16,7 @@ const DemoDir = "ackproxy-demo-"
 type Program string
 
 // ProgramAt returns the program with a path.
-func ProgramAt(path string) Program { return Program(shellQuote(path)) }
+func ProgramAt(path string) Program { return Program(shell.Quote(path)) }
 
 // Command returns the command line with these arguments.
 func (p Program) Command(args ...string) string {
@@ -24,7 +26,7 @@ func (p Program) Command(args ...string) string {
 
 	words := []string{cmp.Or(string(p), "ackproxy")}
 	for _, arg := range args {
-		words = append(words, shellQuote(arg))
+		words = append(words, shell.Quote(arg))
 	}
 	return strings.Join(words, " ")
 }

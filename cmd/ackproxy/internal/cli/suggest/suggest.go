@@ -3,15 +3,11 @@
 package suggest
 
 import (
-	"fmt"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"unicode/utf8"
 )
-
-var plainWord = regexp.MustCompile(`^[\w@%+:,./-]+$`)
 
 // Command returns the command line of ackproxy with these arguments.
 func Command(args ...string) string { return ThisProgram().Command(args...) }
@@ -25,23 +21,6 @@ func Flag(name, value string) []string {
 }
 
 func isPrintable(r rune) bool { return r != utf8.RuneError && strconv.IsPrint(r) }
-
-// shellQuote returns a text as one word for a shell.
-func shellQuote(text string) string {
-	if plainWord.MatchString(text) {
-		return text
-	}
-	if utf8.ValidString(text) && !strings.ContainsFunc(text, func(r rune) bool { return !strconv.IsPrint(r) }) {
-		return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
-	}
-
-	// Plain quotes would not keep a terminal from acting on control characters.
-	var escaped strings.Builder
-	for _, b := range []byte(text) {
-		fmt.Fprintf(&escaped, `\x%02x`, b)
-	}
-	return "$'" + escaped.String() + "'"
-}
 
 // Filter returns the value of --filter that selects the dead letters whose field has this text. Such filters are
 // patterns, so a character that cannot be printed becomes a question mark.

@@ -1,4 +1,4 @@
-package dlq
+package topics
 
 import (
 	"cmp"
@@ -23,33 +23,33 @@ const creationHint = " (create: false prevents that)"
 
 // checkTemplateCreatable names the topics of a template that will be created. existing has those that the user sees. It
 // returns false after an error that makes further checks of the template useless.
-func (o *onlineChecker) checkTemplateCreatable(ctx context.Context, configKey, template string, existing []string) bool {
-	earlierErrs := len(o.errs)
-	earlierNotes := len(o.notes)
+func (c *checker) checkTemplateCreatable(ctx context.Context, configKey, template string, existing []string) bool {
+	earlierErrs := len(c.errs)
+	earlierNotes := len(c.notes)
 	example := strings.NewReplacer(topicPlaceholder, "ackproxy-validate", groupPlaceholder, "ackproxy-validate").
 		Replace(template)
-	deniesExample := o.checkTopicCreatable(ctx, configKey, template, example)
+	deniesExample := c.checkTopicCreatable(ctx, configKey, template, example)
 
-	names := o.probeTemplateNames(ctx, template)
+	names := c.probeTemplateNames(ctx, template)
 	if permitted := slices.Concat(names.creatable, names.existing); deniesExample && len(permitted) > 0 {
-		o.notes = o.notes[:earlierNotes] // least privilege: the refusal of a made-up name says nothing
-		o.checkTopicCreatable(ctx, configKey, template, permitted[0])
+		c.notes = c.notes[:earlierNotes] // least privilege: the refusal of a made-up name says nothing
+		c.checkTopicCreatable(ctx, configKey, template, permitted[0])
 	}
 
 	switch {
-	case len(o.errs) > earlierErrs:
+	case len(c.errs) > earlierErrs:
 	case len(names.creatable) > 0:
-		o.addNote(configKey, "each of these topics will be created with its first dead letter"+creationHint+": "+
+		c.addNote(configKey, "each of these topics will be created with its first dead letter"+creationHint+": "+
 			strings.Join(names.creatable, ", "))
 	case !deniesExample && len(names.existing) == 0:
-		o.addNote(configKey, template+": each such topic will be created with its first dead letter"+creationHint)
+		c.addNote(configKey, template+": each such topic will be created with its first dead letter"+creationHint)
 	}
 
-	if o.config.defaultCreate { // somebody else may create the topics
-		o.notes = append(o.notes, o.errs[earlierErrs:]...)
-		o.errs = o.errs[:earlierErrs]
+	if c.plan.IsCreateDefault { // somebody else may create the topics
+		c.notes = append(c.notes, c.errs[earlierErrs:]...)
+		c.errs = c.errs[:earlierErrs]
 	} else if deniesExample && names.deniesAll && len(existing) == 0 {
-		o.addError(configKey, template+": the user sees no such topic, and may not create one for any source topic",
+		c.addError(configKey, template+": the user sees no such topic, and may not create one for any source topic",
 			"allow Write and Create on these topics")
 		return false
 	}
@@ -63,8 +63,8 @@ type templateNames struct {
 }
 
 // probeTemplateNames tries the real names of a template, because each topic may have its own ACL.
-func (o *onlineChecker) probeTemplateNames(ctx context.Context, template string) (names templateNames) {
-	if len(o.sourceTopics) == 0 || strings.Contains(template, groupPlaceholder) {
+func (c *checker) probeTemplateNames(ctx context.Context, template string) (names templateNames) {
+	if len(c.sourceTopics) == 0 || strings.Contains(template, groupPlaceholder) {
 		return names
 	}
 
@@ -73,15 +73,15 @@ func (o *onlineChecker) probeTemplateNames(ctx context.Context, template string)
 
 	request := kmsg.NewPtrCreateTopicsRequest()
 	request.ValidateOnly = true
-	for _, source := range o.sourceTopics {
+	for _, source := range c.sourceTopics {
 		request.Topics = append(request.Topics, kmsg.CreateTopicsRequestTopic{
 			Topic:             strings.ReplaceAll(template, topicPlaceholder, source),
 			NumPartitions:     1,
-			ReplicationFactor: int16(cmp.Or(o.config.Create.Replication, kafkaclient.BrokersDefault)),
+			ReplicationFactor: cmp.Or(c.plan.Create.Replicas, kafkaclient.BrokersDefault),
 		})
 	}
 
-	response, err := request.RequestWith(ctx, o.client)
+	response, err := request.RequestWith(ctx, c.client)
 	if err != nil || len(response.Topics) == 0 {
 		return names
 	}
@@ -104,13 +104,13 @@ func (o *onlineChecker) probeTemplateNames(ctx context.Context, template string)
 
 // checkTopicCreatable asks the broker whether a topic could be created. For a template, topic is an example. The broker
 // reports missing permissions and unsuitable settings. Nothing is created.
-func (o *onlineChecker) checkTopicCreatable(ctx context.Context, configKey, name, topic string) (denied bool) {
+func (c *checker) checkTopicCreatable(ctx context.Context, configKey, name, topic string) (denied bool) {
 	ctx, cancel := failover.WithTimeout(ctx, controllerTimeout)
 	defer cancel()
 
-	made, err := o.config.newTopicSpec(topic).Create(ctx, o.client, true)
+	made, err := c.plan.newTopic(topic).Create(ctx, c.client, true)
 	if made.Fallback != "" {
-		o.addNote(configKey, strings.Replace(made.Fallback, topic, name, 1))
+		c.addNote(configKey, strings.Replace(made.Fallback, topic, name, 1))
 	}
 	if err == nil || errors.Is(err, kerr.TopicAlreadyExists) {
 		return false
@@ -119,14 +119,14 @@ func (o *onlineChecker) checkTopicCreatable(ctx context.Context, configKey, name
 	text := name + ": it could not be created: " + notices.Cause(err)
 	switch {
 	case ctx.Err() != nil:
-		o.addError(configKey, name+": the controller has not confirmed whether it could be created",
+		c.addError(configKey, name+": the controller has not confirmed whether it could be created",
 			"if a broker has just failed, try again in a minute")
 	case !errors.Is(err, kerr.TopicAuthorizationFailed):
-		o.addError(configKey, text, "")
+		c.addError(configKey, text, "")
 	case name == topic:
-		o.addError(configKey, text, "allow CREATE on it")
+		c.addError(configKey, text, "allow CREATE on it")
 	default: // each topic may have its own permissions
-		o.addNote(configKey, text+", tested with the topic "+topic)
+		c.addNote(configKey, text+", tested with the topic "+topic)
 	}
 
 	return errors.Is(err, kerr.TopicAuthorizationFailed)

@@ -1,0 +1,117 @@
+package topics
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/ackproxy/ackproxy/internal/kafka/kafkaclient"
+	"github.com/ackproxy/ackproxy/internal/settings/pattern"
+	"github.com/ackproxy/ackproxy/policy/dlq/internal/history"
+)
+
+// The placeholders in a template.
+const topicPlaceholder, groupPlaceholder = "{topic}", "{group}"
+
+// checkSourceBatchSizes reads how large the records of the source topics can be.
+func (c *checker) checkSourceBatchSizes(ctx context.Context, topics []kmsg.MetadataResponseTopic) {
+	var names, large []string
+	for i := range topics {
+		t := &topics[i]
+		isUserTopic := t.Topic != nil && !t.IsInternal && *t.Topic != history.Topic
+		if isUserTopic && !c.plan.IsDeadLetterTopic(*t.Topic) {
+			names = append(names, *t.Topic)
+		}
+	}
+
+	c.sourceTopics = names
+	c.maxBatchBytes = map[string]int64{}
+	byTopic, _ := readSettings(ctx, c.client, names...) // optional
+	for name, settings := range byTopic {
+		c.maxBatchBytes[name], _ = settings.number(keyMaxMessage)
+		if c.maxBatchBytes[name] > c.plan.MaxRecord {
+			large = append(large, name)
+		}
+	}
+
+	if len(large) > 0 && !c.plan.OmitPayload {
+		c.addNote("max_record",
+			"is below the "+keyMaxMessage+" of "+abbreviateNames(large)+", so the largest records cannot be kept")
+	}
+}
+
+// checkTopicsForLossRisks finds the settings with which existing dead-letter topics lose dead letters or their payload.
+func (c *checker) checkTopicsForLossRisks(ctx context.Context, key, template string, topics ...string) {
+	byTopic, _ := readSettings(ctx, c.client, topics...) // the note names those that are missing
+	if unread := slices.DeleteFunc(slices.Clone(topics), func(name string) bool {
+		return byTopic[name].values != nil
+	}); len(unread) > 0 {
+		c.addNote(key, abbreviateNames(unread)+
+			": cleanup.policy and size not checked, because the settings cannot be read (allow DescribeConfigs)")
+	}
+
+	for _, topic := range slices.Sorted(slices.Values(topics)) {
+		if err := kafkaclient.CheckAvailable(ctx, c.client, topic); err != nil {
+			c.addError(key, topic+": "+err.Error(), "")
+		}
+		settings := byTopic[topic]
+		if problem, hint := kafkaclient.ReplicaRisk(ctx, c.client, topic, settings.values); problem != "" {
+			c.addNote(key, topic+": "+problem+" ("+hint+")")
+		}
+
+		for _, r := range c.plan.findRisks(c.bootstrap, topic, settings) {
+			if r.isSevere {
+				c.addError(key, topic+": "+r.problem, r.hint)
+			} else {
+				c.addNote(key, topic+": "+r.problem+" ("+r.hint+")")
+			}
+		}
+
+		source, sourceLimit := c.findSourceWithLargestRecords(template, topic)
+		for _, setting := range []string{keyMaxMessage, "segment.bytes", "max.decompressed.message.bytes"} {
+			limit, isKnown := settings.number(setting)
+			isTooSmall := isKnown && limit < sourceLimit+typicalHeadersBytes
+			if isTooSmall && source != "" && !c.plan.OmitPayload {
+				c.addNote(key,
+					fmt.Sprintf("%s: %s=%d is too small for the largest records of %s with their headers (set it to %d)",
+						topic, setting, limit, source, sourceLimit+maxHeadersBytes))
+			}
+		}
+	}
+}
+
+// findSourceWithLargestRecords returns the topic with the largest records among those that a template can send to a
+// dead-letter topic.
+func (c *checker) findSourceWithLargestRecords(template, topic string) (source string, size int64) {
+	for name, n := range c.maxBatchBytes {
+		larger := n > size || (n == size && name < source)
+		if larger && name != topic && matchesTemplate(strings.ReplaceAll(template, topicPlaceholder, name), topic) {
+			source = name
+			size = n
+		}
+	}
+	return source, size
+}
+
+func matchesTemplate(template, topic string) bool {
+	return pattern.Pattern(
+		strings.ReplaceAll(strings.ReplaceAll(template, topicPlaceholder, "?*"), groupPlaceholder, "?*")).Match(topic)
+}
+
+// checkHistoryTopic checks the permission for the history of redrives.
+func (c *checker) checkHistoryTopic(ctx context.Context, key string) {
+	t, err := kafkaclient.Topic(ctx, c.client, history.Topic)
+	if errors.Is(err, kerr.TopicAuthorizationFailed) ||
+		(err == nil && !kafkaclient.Permits(t, kmsg.ACLOperationWrite)) {
+		c.addNote(key,
+			"this user does not write the history, which is optional, so a redrive also replays records that were accepted later")
+	}
+	if problem, hint := kafkaclient.ReplicaRisk(ctx, c.client, history.Topic, nil); problem != "" {
+		c.addNote(key, history.Topic+": "+problem+" ("+hint+")")
+	}
+}
