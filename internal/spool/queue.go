@@ -75,6 +75,13 @@ func (q *Queue) Waiting() int {
 	return q.waiting
 }
 
+// Bytes returns the size of the queue on disk.
+func (q *Queue) Bytes() int64 {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.totalSegmentBytes()
+}
+
 // Age returns how long the oldest entry has waited. The result may be too high if entries were delivered since the last
 // call of Next.
 func (q *Queue) Age() time.Duration {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/policy/dlq/internal/owed"
 )
 
 // writeAllInChunks writes the dead letters of a request, at most max_letters at a time. A producer chooses how many
@@ -102,9 +103,9 @@ func (it *deadLetterItem) canMergeInto(prev *deadLetterItem) bool {
 	return it.offset == prev.lastOffset()+1 && sameDelivery && sameResult && sameError
 }
 
-func (w *writeJob) sharePartition(p *partitionItems) sharePartition {
-	return sharePartition{
-		group:       w.group.Name,
+func (w *writeJob) sharePartition(p *partitionItems) owed.Partition {
+	return owed.Partition{
+		Group:       w.group.Name,
 		PartitionID: policy.PartitionID{Topic: p.partition.TopicID, Index: p.partition.Index},
 	}
 }

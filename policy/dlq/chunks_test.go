@@ -10,6 +10,7 @@ import (
 	"github.com/ackproxy/ackproxy/codec"
 	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/policy/dlq/internal/owed"
 )
 
 func TestMoreThanMaxLetters(t *testing.T) {
@@ -77,7 +78,7 @@ func TestInferMoreThanMaxLetters(t *testing.T) {
 	expired := r.lapse(0, 5)
 	expired.Acquired[0].Last = 24
 	r.policy.Lapsed(expired)
-	testkit.Eventually(t, "the range is handled", func() bool { return !r.policy.archived.isBusy() })
+	testkit.Eventually(t, "the range is handled", func() bool { return !r.policy.firstAttempts.isBusy() })
 
 	if n := value(r.policy.metrics.lostWithoutDLQ); n != 0 {
 		t.Fatalf("lost records: got %v, want 0", n)
@@ -113,7 +114,7 @@ func TestLastDeliveryOutlastsItsRequest(t *testing.T) {
 	go r.policy.Decide(ctx, q)
 	r.distinct("dlq.orders", 10)
 	testkit.Eventually(t, "the first part", func() bool {
-		return r.policy.written.lookupRange(sharePartition{string(q.GroupID), policy.PartitionID{
+		return r.policy.written.lookupRange(owed.Partition{Group: string(q.GroupID), PartitionID: policy.PartitionID{
 			Topic: q.Partitions[0].TopicID,
 			Index: q.Partitions[0].Index,
 		}}, 9, 9)[0].Value.exists

@@ -218,18 +218,22 @@ func countOffsets(ranges []deliveryRange) (n int64) {
 func newItems(ranges []deliveryRange) []*deadLetterItem {
 	list := make([]*deadLetterItem, len(ranges))
 	for i, r := range ranges {
-		list[i] = &deadLetterItem{
-			offset:        r.First,
-			extraOffsets:  r.Last - r.First,
-			ackType:       r.ackType,
-			renewing:      r.clientAckType == policy.Renew,
-			deliveryCount: r.DeliveryCount,
-			lockExpiresAt: r.LockUntil,
-			acquiredAt:    r.Acquired,
-		}
+		list[i] = newItem(r)
 	}
 
 	return list
+}
+
+func newItem(r deliveryRange) *deadLetterItem {
+	return &deadLetterItem{
+		offset:        r.First,
+		extraOffsets:  r.Last - r.First,
+		ackType:       r.ackType,
+		renewing:      r.clientAckType == policy.Renew,
+		deliveryCount: r.DeliveryCount,
+		lockExpiresAt: r.LockUntil,
+		acquiredAt:    r.Acquired,
+	}
 }
 
 // newLetter creates the dead letter for an item. Its payload is added later. So is the name of its topic, if the proxy

@@ -41,6 +41,8 @@ type rig struct {
 
 	probeTimeout   time.Duration // 0: the default
 	maxRestoreTime time.Duration // 0: the default
+	owedTableSize  int           // 0: the default
+	isEphemeral    bool
 }
 
 // noticeLog collects the notices of the policy.
@@ -122,6 +124,8 @@ func (r *rig) start(further map[string]any) {
 		DeadLettered:   r.report,
 		probeTimeout:   r.probeTimeout,
 		maxRestoreTime: r.maxRestoreTime,
+		owedTableSize:  r.owedTableSize,
+		Ephemeral:      r.isEphemeral,
 
 		waitsLongForSettings: true,
 	})

@@ -2,12 +2,12 @@ package dlq
 
 import (
 	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/policy/dlq/internal/owed"
 	"github.com/ackproxy/ackproxy/policy/dlq/letter"
 )
 
@@ -20,9 +20,8 @@ func TestLateAcknowledgementIsNoLoss(t *testing.T) {
 	expired := r.lapse(0, 5)
 	expired.Acquired[0].Last = 3
 	expired.Client = &policy.Client{}
-	r.policy.lateAckWindow = time.Hour
 	r.policy.Lapsed(expired)
-	testkit.Eventually(t, "the loss waits", r.policy.losses.isBusy)
+	testkit.Eventually(t, "the loss waits", func() bool { return r.policy.owed.Count(owed.Lost) == 4 })
 	r.decide(r.request(5, release(1, 1), reject(2, 2)))
 	r.letters("dlq.orders", 2)
 
@@ -30,8 +29,7 @@ func TestLateAcknowledgementIsNoLoss(t *testing.T) {
 		t.Errorf("%v records count as lost without a letter, want none while a late acknowledgement can come", n)
 	}
 
-	r.policy.tasks.End() // ends the wait
-	testkit.Eventually(t, "the loss is counted", func() bool { return !r.policy.losses.isBusy() })
+	r.policy.Close() // ends the wait
 	if n := value(r.policy.metrics.lostWithoutDLQ); n != 2 {
 		t.Errorf("%v records count as lost without a letter, want the 2 that got no late acknowledgement", n)
 	}
@@ -44,9 +42,8 @@ func TestLossIsCountedWhenItIsDue(t *testing.T) {
 	r.keep(1)
 	expired := r.lapse(0, 5)
 	expired.Client = &policy.Client{}
-	r.policy.lateAckWindow = 50 * time.Millisecond
 	r.policy.Lapsed(expired)
-	testkit.Eventually(t, "one is lost", func() bool { return value(r.policy.metrics.lostWithoutDLQ) == 1 })
+	r.hurryUntil("one is lost", func() bool { return value(r.policy.metrics.lostWithoutDLQ) == 1 })
 }
 
 // A slow disk takes a dead letter after its request has given up, and after the connection has closed.
@@ -62,13 +59,12 @@ func TestLateLetterIsNoLoss(t *testing.T) {
 		r.kept[offset] = policy.Record{Offset: offset, Value: make([]byte, 2<<20)}
 	}
 
-	r.policy.lateAckWindow = time.Hour
 	r.decide(r.request(5, reject(0, 1)))
 	closed := r.lapse(0, 5)
 	closed.Why = policy.ConnectionClosed
 	closed.Acquired[0].Last = 1
 	r.policy.Lapsed(closed)
-	testkit.Eventually(t, "the lapse is handled", func() bool { return !r.policy.archived.isBusy() })
+	testkit.Eventually(t, "the lapse is handled", func() bool { return !r.policy.firstAttempts.isBusy() })
 	late := letter.Letter{Group: "g1", Topic: "orders", TopicID: r.topic, Partition: 1, Offset: 1, Payload: letter.Full}
 	r.policy.onDeliveredFromSpool(&letter.Record{Topic: "dlq.orders", Headers: late.Headers(letter.KIP1191)}, false)
 	r.policy.Close()

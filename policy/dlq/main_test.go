@@ -8,5 +8,6 @@ import (
 
 func TestMain(m *testing.M) {
 	testkit.Parallelism(6)
+	routeVirtualHost()
 	m.Run()
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/codec"
 	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/policy/dlq/internal/owed"
 )
 
 // Brokers' responses to a Reject, as labels of verdicts_total.
@@ -31,8 +32,8 @@ func (p *Policy) Observe(o *policy.Outcome) {
 		for j := range decided.Pieces {
 			piece := &decided.Pieces[j]
 			if piece.AlreadySettled() && piece.Asked == policy.Accept { // the work was done after all
-				partition := sharePartition{
-					group:       string(o.Request.GroupID),
+				partition := owed.Partition{
+					Group:       string(o.Request.GroupID),
 					PartitionID: policy.PartitionID{Topic: decided.TopicID, Index: decided.Index},
 				}
 				p.queueCancellations(
@@ -54,7 +55,7 @@ func (p *Policy) Observe(o *policy.Outcome) {
 				p.metrics.verdicts.WithLabelValues(brokerResult).Add(n)
 			}
 			if piece.Forwarded == policy.Release && o.Decision.DelayForward > 0 && brokerResult != brokerResultRefused {
-				p.queueDelayedReleaseRecheck(&o.Request, decided, piece)
+				p.recheckDelayedRelease(&o.Request, decided, piece)
 			}
 			if piece.Asked == policy.Accept && piece.Forwarded == policy.Accept {
 				p.cancelDeadLettersOnAccept(&o.Request, decided, piece, brokerResult == brokerResultAccepted)

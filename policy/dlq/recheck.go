@@ -6,73 +6,71 @@ import (
 
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/dlq/internal/groups"
-	"github.com/ackproxy/ackproxy/policy/dlq/letter"
+	"github.com/ackproxy/ackproxy/policy/dlq/internal/owed"
 )
 
 // A delivery that fails below the group's limit may still have been the last: the limit may just have been lowered, or
-// may not be known. So it becomes a candidate, and a review writes the dead letters that turn out to be missing.
+// may not be known. So it waits in the table of owed letters until that is clear.
 
-// warnInterval is for warnings about a lasting state.
-const warnInterval = time.Hour
+// higherCountWait is how long a failed delivery waits for proof that an unknown limit is higher. It outlasts an
+// application's backoff, a slow batch, and the restart of a consumer.
+const higherCountWait = time.Minute
 
-// addFailedDelivery makes a failed delivery a candidate, unless it is certain that the records come again.
-func (p *Policy) addFailedDelivery(group *groups.Settings, failed archivedRange) {
-	deliveryCount := failed.firstLetter.DeliveryCount
-	mayBeLast := group.MayBeLast(deliveryCount)
-	if deliveryCount < policy.MinDeliveryLimit || (!group.Readable && !mayBeLast) {
+// reportFailure keeps a failed delivery, unless it is certain that the records come again.
+func (p *Policy) reportFailure(first, last int64, failed *owed.Entry, group *groups.Settings) {
+	deliveryCount := failed.Letter.DeliveryCount
+	if deliveryCount < policy.MinDeliveryLimit || (!group.Readable && !group.MayBeLast(deliveryCount)) {
 		return
 	}
-
-	dueAt := failed.firstLetter.Time.Add(higherCountWait)
-	switch {
-	case p.addCandidate(&candidate{archivedRange: failed, state: candidateFailed, dueAt: dueAt}):
-	case mayBeLast:
-		failed.markIfLimitUnknown(group)
-		p.queueArchivedRange(failed)
-	default:
-		p.notices.Send(p.log.Warn().Str("group", group.Name), warnInterval,
-			"too many records are released to check them all: if a delivery limit is lowered now, some get no dead letter")
-	}
+	p.report(first, last, failed.Waiting(owed.Failed, failed.Letter.Time.Add(higherCountWait), group))
 }
 
-// markIfLimitUnknown marks a range that is only presumed to be archived. A Reject asks for its dead letter anyway.
-func (archived *archivedRange) markIfLimitUnknown(group *groups.Settings) {
-	if group.LimitIsKnown || archived.firstLetter.Reason == letter.ClientReject {
-		return
-	}
-	archived.firstLetter.LimitUnknown = true
-	if int(archived.firstLetter.DeliveryCount) < group.Limit { // most of these come again, and so are no loss
-		archived.mayBeRedelivered = true
-		archived.mayBeWritten = true
-	}
+// newEntry describes the offsets of an item for the table of owed letters.
+func (w *writeJob) newEntry(p *policy.Partition, it *deadLetterItem) *owed.Entry {
+	return &owed.Entry{Letter: *w.newLetter(p, it), AcquiredAt: it.acquiredAt, IsDense: true}
 }
 
-// queueReleasesForLimitRecheck queues the Releases of the request that get no dead letter.
-func (w *writeJob) queueReleasesForLimitRecheck() {
+// recheckReleases keeps the Releases of the request that get no dead letter. It returns the delivery count from which a
+// Release needs its dead letter now: the group's limit, or less if some payloads cannot wait.
+func (w *writeJob) recheckReleases() (limit int) {
+	limit = w.group.Limit
 	if !w.group.Readable && w.group.LimitIsKnown {
-		return
+		return limit
 	}
 
 	for i := range w.request.Partitions {
 		p := &w.request.Partitions[i]
 		for _, r := range w.policy.config.rangesToDeadLetterIfLastDelivery(p) {
-			isReleaseBelowLimit := r.ackType == policy.Release && int(r.DeliveryCount) < w.group.Limit
+			isReleaseBelowLimit := r.ackType == policy.Release && int(r.DeliveryCount) < limit
 			alreadyForwarded := r.Forwarded == policy.Release || r.Forwarded == policy.Reject
-			if isReleaseBelowLimit && !alreadyForwarded {
-				w.queueLimitRecheck(p, &deadLetterItem{
-					offset:        r.First,
-					ackType:       policy.Release,
-					deliveryCount: r.DeliveryCount,
-					acquiredAt:    r.Acquired,
-				}, r.Last)
+			if isReleaseBelowLimit && !alreadyForwarded && !w.recheck(p, newItem(r)) {
+				limit = int(r.DeliveryCount)
 			}
 		}
 	}
+	return limit
 }
 
-// queueDelayedReleaseRecheck queues a Release again once the broker has it, because the limit may have been lowered
-// during its delay, and no higher delivery count could follow before.
-func (p *Policy) queueDelayedReleaseRecheck(req *policy.Request, decided *policy.Decided, piece *policy.Piece) {
+// recheck keeps the offsets of an item that is released. It reports whether their payloads will be available later.
+// Under a known limit, they hardly ever need a dead letter, and their records are then fetched again.
+func (w *writeJob) recheck(p *policy.Partition, it *deadLetterItem) (canWait bool) {
+	failed := w.newEntry(p, it)
+	failed.MayBeWritten = !w.group.LimitIsKnown
+
+	canWait = true
+	if it.deliveryCount >= policy.MinDeliveryLimit && w.group.AwaitsHigherCount(it.deliveryCount) {
+		var fitted bool
+		failed.Records = w.request.Records
+		failed.Records, fitted = w.policy.copyRecords(owed.Run{First: it.offset, Last: it.lastOffset(), Value: failed})
+		canWait = fitted || w.policy.source != nil
+	}
+	w.policy.reportFailure(it.offset, it.lastOffset(), failed, &w.group)
+	return canWait
+}
+
+// recheckDelayedRelease keeps a Release again once the broker has it, because the limit may have been lowered during
+// its delay, and no higher delivery count could follow before.
+func (p *Policy) recheckDelayedRelease(req *policy.Request, decided *policy.Decided, piece *policy.Piece) {
 	i := slices.IndexFunc(req.Held, func(h policy.Held) bool {
 		return h.TopicID == decided.TopicID && h.Partition == decided.Index
 	})
@@ -93,40 +91,9 @@ func (p *Policy) queueDelayedReleaseRecheck(req *policy.Request, decided *policy
 	}
 
 	w := &writeJob{policy: p, request: req, startedAt: p.deps.Now(), group: p.groups.Peek(string(req.GroupID))}
-	for _, run := range p.config.rangesToDeadLetterIfLastDelivery(released) {
-		deadLetter := w.newLetter(released, &deadLetterItem{
-			offset:        run.First,
-			ackType:       policy.Release,
-			deliveryCount: run.DeliveryCount,
-		})
-
-		p.addFailedDelivery(&w.group, archivedRange{
-			firstLetter:    *deadLetter,
-			lastOffset:     run.Last,
-			acquiredAt:     run.Acquired,
-			recordsExisted: true,
-			mayBeWritten:   true,
-		})
+	for _, r := range p.config.rangesToDeadLetterIfLastDelivery(released) {
+		failed := w.newEntry(released, newItem(r))
+		failed.MayBeWritten = true
+		p.reportFailure(r.First, r.Last, failed, &w.group)
 	}
-}
-
-// queueLimitRecheck queues the offsets from it.offset to last. Under a known limit, they hardly ever need a dead letter,
-// and their records are then fetched again.
-func (w *writeJob) queueLimitRecheck(p *policy.Partition, it *deadLetterItem, last int64) {
-	failed := archivedRange{
-		firstLetter:    *w.newLetter(p, it),
-		lastOffset:     last,
-		acquiredAt:     it.acquiredAt,
-		recordsExisted: true,
-		mayBeWritten:   !w.group.LimitIsKnown,
-	}
-
-	if w.group.AwaitsHigherCount(it.deliveryCount) {
-		failed.records = w.request.Records
-		if fitted := w.policy.copyRecords(&failed); !fitted && w.policy.source == nil {
-			// Nothing could bring the payloads back, so this request writes the dead letters.
-			w.group.Limit = int(it.deliveryCount)
-		}
-	}
-	w.policy.addFailedDelivery(&w.group, failed)
 }

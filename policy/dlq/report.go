@@ -3,6 +3,7 @@ package dlq
 import (
 	"github.com/ackproxy/ackproxy/codec"
 	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/policy/dlq/internal/owed"
 	"github.com/ackproxy/ackproxy/policy/dlq/letter"
 )
 
@@ -81,8 +82,8 @@ func (p *Policy) onDeliveredFromSpool(r *letter.Record, payloadStripped bool) {
 	it := &deadLetterItem{offset: info.Offset, state: stateProduced, topic: r.Topic}
 	_, it.noPayloadReason = readPayloadHeaders(r)
 
-	partition := sharePartition{
-		group:       info.Group,
+	partition := owed.Partition{
+		Group:       info.Group,
 		PartitionID: policy.PartitionID{Topic: info.TopicID, Index: info.Partition},
 	}
 
@@ -106,8 +107,8 @@ func (p *Policy) onDeliveredFromSpool(r *letter.Record, payloadStripped bool) {
 // reportSpoolOutcome notifies the program of dead letters that have reached their topic, or are lost.
 func (p *Policy) reportSpoolOutcome(r policy.DeadLetterReport) {
 	if r.Lost { // a retry must write them again; their loss has a counter of its own
-		partition := sharePartition{
-			group:       r.Group,
+		partition := owed.Partition{
+			Group:       r.Group,
 			PartitionID: policy.PartitionID{Topic: r.TopicID, Index: r.Partition},
 		}
 		p.written.setItemRange(partition, &deadLetterItem{

@@ -10,6 +10,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/policy/dlq/internal/owed"
 )
 
 const uncertainHeader = "ackproxy.dlq.uncertain"
@@ -19,9 +20,13 @@ func (r *rig) delivery(offset int64, count int16) *policy.Delivery {
 	return &r.lapse(offset, count).Delivery
 }
 
-func (r *rig) awaitNoCandidates() {
+func (r *rig) partition() owed.Partition {
+	return owed.Partition{Group: "g1", PartitionID: policy.PartitionID{Topic: r.topic, Index: 1}}
+}
+
+func (r *rig) awaitNothingOwed() {
 	r.t.Helper()
-	testkit.Eventually(r.t, "no candidate is left", func() bool { return r.policy.candidates.rangeCount.Load() == 0 })
+	testkit.Eventually(r.t, "no letter is owed", func() bool { return r.policy.owed.Len() == 0 })
 }
 
 // wantOnlyLetters rejects offset 9, and checks the offsets of the dead letters before it.
@@ -65,7 +70,8 @@ func TestFailureAtTheHighestCountGetsAnUncertainLetter(t *testing.T) {
 		}
 		r.policy.Lapsed(r.lapse(1, 2))
 		testkit.Eventually(t, "both records are copied", func() bool {
-			return len(r.policy.candidates.list((*candidate).hasCopies)) == 2
+			failed := r.policy.owed.Runs(r.partition(), owed.Failed, 3)
+			return len(failed) == 2 && failed[0].Value.HasCopies() && failed[1].Value.HasCopies()
 		})
 
 		clear(r.kept) // as the proxy does
@@ -76,7 +82,7 @@ func TestFailureAtTheHighestCountGetsAnUncertainLetter(t *testing.T) {
 			}
 		}
 
-		r.awaitNoCandidates()
+		r.awaitNothingOwed()
 		testkit.Eventually(t, "the copies are freed", func() bool { return r.policy.spoolReserve.Used() == 0 })
 	})
 }
@@ -88,7 +94,7 @@ func TestRetriesUnderAnUnknownLimitGetNoLetter(t *testing.T) {
 		r.policy.Delivered(r.delivery(0, 3)) // the other records may go through another proxy
 		r.policy.Lapsed(r.lapse(3, 2))
 		r.ahead.Store(int64(time.Hour))
-		r.awaitNoCandidates()
+		r.awaitNothingOwed()
 		r.wantOnlyLetters()
 	})
 }
@@ -103,7 +109,7 @@ func TestRedeliveryWithTheSameCountNeedsNoLetter(t *testing.T) {
 		r.ahead.Store(int64(time.Second))
 		r.policy.Delivered(r.delivery(0, 2))
 		r.ahead.Store(int64(time.Hour))
-		r.awaitNoCandidates()
+		r.awaitNothingOwed()
 		r.wantOnlyLetters()
 	})
 }
@@ -136,7 +142,7 @@ func TestKnownLimitIsTrusted(t *testing.T) {
 		r.decide(r.request(2, release(0, 0)))
 		r.policy.Lapsed(r.lapse(1, 2))
 		r.ahead.Store(int64(higherCountWait))
-		r.awaitNoCandidates()
+		r.awaitNothingOwed()
 		r.decide(r.request(5, release(2, 2)))
 		if l := r.letters("dlq.orders", 1)[0]; header(l, uncertainHeader) != "(none)" {
 			t.Errorf("%s: got the headers %v, want a certain dead letter", way, l.Headers)
@@ -152,6 +158,6 @@ func TestPayloadThatCannotWaitIsWrittenAtOnce(t *testing.T) {
 	if v := r.decide(r.request(2, release(0, 0))); !hasProduced(v, 1) {
 		t.Errorf("got the verdict %q, want a whole dead letter, because no source has the payload later", results(v))
 	}
-	r.awaitNoCandidates()
+	r.awaitNothingOwed()
 	r.wantOnlyLetters("0")
 }

@@ -1,7 +1,6 @@
 package dlq
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -11,57 +10,9 @@ import (
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/dlq/internal/groups"
 	"github.com/ackproxy/ackproxy/policy/dlq/internal/notices"
-	"github.com/ackproxy/ackproxy/policy/dlq/internal/outbox"
 )
 
 const codeStorageError = 56 // KAFKA_STORAGE_ERROR, which is retriable
-
-// spoolUnproduced writes dead letters that were not produced to the spool. If the spool refuses one because too many
-// wait there already, it tries to produce it in the remaining time.
-func (w *writeJob) spoolUnproduced(ctx context.Context) {
-	var failed []*deadLetterItem
-	for it := range w.pendingItems() {
-		if w.policy.shouldSpool(it, w.group) {
-			failed = append(failed, it)
-		}
-	}
-
-	w.policy.writeToSpool(ctx, failed)
-	for _, it := range failed {
-		topicMayWork := errors.Is(it.err, errSpoolBacklog) || errors.Is(it.err, errAwaitsPayload)
-		if it.state == statePending && topicMayWork && ctx.Err() == nil {
-			w.policy.produceSync(ctx, it)
-		}
-	}
-
-	for _, it := range failed {
-		it.freeRecord()
-	}
-}
-
-// writeToSpool writes the dead letters of items to the spool. Those that could not be written stay pending. The others
-// no longer need their memory.
-func (p *Policy) writeToSpool(ctx context.Context, items []*deadLetterItem) {
-	letters := make([]outbox.Letter, len(items))
-	for i, it := range items {
-		letters[i] = outbox.Letter{
-			Record:        it.record,
-			Hold:          &it.reservation,
-			Failed:        it.err,
-			AwaitsPayload: it.awaitsPayload,
-			Done: func(err error) {
-				if err != nil {
-					it.err = err
-					return
-				}
-				it.state = stateSpooled
-				it.freeRecord()
-			},
-		}
-	}
-
-	p.outbox.Save(ctx, letters)
-}
 
 // buildVerdict applies the first possible choice to each offset that has no dead letter.
 func (w *writeJob) buildVerdict() policy.Verdict {
@@ -238,7 +189,7 @@ func (w *writeJob) appendEdits(verdict *policy.Verdict, p *partitionItems) {
 
 		if it.state == stateReleased {
 			w.appendReleaseEdit(verdict, p, it.offset, it.lastOffset(), causeForError(it.err), notices.Cause(it.err))
-			w.queueLimitRecheck(p.partition, it, it.lastOffset())
+			w.recheck(p.partition, it)
 		}
 	}
 

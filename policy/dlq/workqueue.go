@@ -52,3 +52,13 @@ func (q *workQueue[T]) isBusy() bool {
 	defer q.mu.Unlock()
 	return q.running
 }
+
+// worker runs a function in the background whenever it is woken, one call at a time. The function finds its work itself.
+type worker struct{ workQueue[struct{}] }
+
+func newWorker(tasks *tasks.Group, work func()) *worker {
+	return &worker{workQueue[struct{}]{tasks: tasks, handle: func([]struct{}) { work() }}}
+}
+
+// wake never waits. A call that is under way is followed by another.
+func (w *worker) wake() { w.tryAdd(struct{}{}) }

@@ -126,8 +126,20 @@ type Summary struct {
 	rows   map[Row]*rowTotals
 
 	openRecords *recordIndex // with the group and the place as the target
+	// bareRows has the rows of dead letters whose payload is unavailable, because a whole one may follow.
+	bareRows map[failureKey]*rowTotals
 
 	message, template string // cached from the latest dead letter, because the next often has the same message
+}
+
+// failureKey is a hash of what a dead letter without payload shares with its whole copy.
+type failureKey uint64
+
+func (l *Letter) failureKey() failureKey {
+	return failureKey(maphash.Comparable(idSeed, struct {
+		dlq, id  string
+		failedAt int64
+	}{dlq: l.DLQ, id: l.ID, failedAt: l.Time.UnixMilli()}))
 }
 
 // maxRows is the number of rows from which on a new template gets no row of its own. Messages can contain any text.
@@ -149,6 +161,7 @@ func (s *Summary) Add(r Letter, isDeadLetter bool) {
 	if s.rows == nil {
 		s.rows = make(map[Row]*rowTotals)
 		s.openRecords = newRecordIndex()
+		s.bareRows = map[failureKey]*rowTotals{}
 	}
 
 	key := Row{
@@ -180,23 +193,18 @@ func (s *Summary) Add(r Letter, isDeadLetter bool) {
 		s.rows[key] = totals
 	}
 
-	totals.Letters++
+	if bare := s.takeBareRow(&r, totals); bare != nil { // the whole dead letter takes its place
+		bare.count(&r, -1)
+		bare.removeID(r.ID)
+		if r.IsOpen() && bare.Open > 0 {
+			bare.Open--
+			totals.addOpen(&r)
+		}
+	}
+	totals.count(&r, 1)
 	s.countIfOpen(&r, totals)
-	if r.Accepted {
-		totals.Accepted++
-	}
-	if r.Discarded {
-		totals.Discarded++
-	}
-	if r.AcceptedLate {
-		totals.AcceptedLate++
-	}
-	if r.Uncertain && !r.Accepted && !r.Discarded && r.ReturnedTo == "" {
-		totals.Uncertain++
-	}
 
 	if r.ReturnedTo != "" {
-		totals.Returned++
 		topics := strings.Split(strings.TrimPrefix(totals.ReturnedTo+","+r.ReturnedTo, ","), ",")
 		slices.Sort(topics)
 		totals.ReturnedTo = strings.Join(slices.Compact(topics), ",")
@@ -220,6 +228,56 @@ func (s *Summary) Add(r Letter, isDeadLetter bool) {
 	}
 }
 
+// takeBareRow returns the row of the dead letter without payload that l completes, or nil. totals is the row of l.
+func (s *Summary) takeBareRow(l *Letter, totals *rowTotals) *rowTotals {
+	if l.ID == "" || l.Where != InTopic {
+		return nil
+	}
+	if l.Payload == string(letter.Unavailable) {
+		s.bareRows[l.failureKey()] = totals
+		return nil
+	}
+	if len(s.bareRows) == 0 {
+		return nil
+	}
+
+	bare := s.bareRows[l.failureKey()]
+	delete(s.bareRows, l.failureKey())
+	return bare
+}
+
+// count adds n times a dead letter to the counts that follow from its state.
+func (t *rowTotals) count(l *Letter, n int) {
+	t.Letters += n
+	if l.Accepted {
+		t.Accepted += n
+	}
+	if l.Discarded {
+		t.Discarded += n
+	}
+	if l.AcceptedLate {
+		t.AcceptedLate += n
+	}
+	if l.ReturnedTo != "" {
+		t.Returned += n
+	}
+	if l.Uncertain && !l.Accepted && !l.Discarded && l.ReturnedTo == "" {
+		t.Uncertain += n
+	}
+}
+
+func (t *rowTotals) removeID(id string) {
+	before := len(t.ids)
+	delete(t.ids, maphash.String(idSeed, id))
+	t.IDs -= before - len(t.ids)
+}
+
+func (t *rowTotals) addOpen(l *Letter) {
+	t.Open++
+	t.OldestOpen = earlier(t.OldestOpen, l.Time)
+	t.OldestOpenWritten = earlier(t.OldestOpenWritten, l.writtenAt)
+}
+
 // countIfOpen takes a dead letter in a spool for open, because nobody can replay or discard it yet.
 func (s *Summary) countIfOpen(l *Letter, totals *rowTotals) {
 	if l.State == "" && l.Where != InSpool {
@@ -233,9 +291,7 @@ func (s *Summary) countIfOpen(l *Letter, totals *rowTotals) {
 	record := l.source
 	record.Target = string(l.Where) + " " + l.Group
 	if _, isNew := s.openRecords.add(&record); isNew {
-		totals.Open++
-		totals.OldestOpen = earlier(totals.OldestOpen, l.Time)
-		totals.OldestOpenWritten = earlier(totals.OldestOpenWritten, l.writtenAt)
+		totals.addOpen(l)
 	}
 }
 
@@ -243,7 +299,12 @@ func (s *Summary) countIfOpen(l *Letter, totals *rowTotals) {
 func (s *Summary) Rows() []Row {
 	var rows []Row
 	for _, t := range s.rows {
-		rows = append(rows, t.Row)
+		if t.Open == 0 {
+			t.OldestOpen, t.OldestOpenWritten = time.Time{}, time.Time{}
+		}
+		if t.Letters > 0 {
+			rows = append(rows, t.Row)
+		}
 	}
 	slices.SortFunc(rows, func(a, b Row) int {
 		return cmp.Or(cmp.Compare(b.Letters, a.Letters), cmp.Compare(a.DLQ, b.DLQ), cmp.Compare(b.Where, a.Where),

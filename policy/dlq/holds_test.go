@@ -2,11 +2,14 @@ package dlq
 
 import (
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/policy/dlq/internal/owed"
 )
 
 func (r *rig) isHeld() bool {
@@ -46,7 +49,7 @@ func TestGroupIsHeldUntilItsLettersHaveAPlace(t *testing.T) {
 			expired.Acquired = last.Partitions[0].Acquired
 			r.policy.Lapsed(expired)
 			testkit.Eventually(t, "one released record and the last delivery wait", func() bool {
-				return !r.policy.archived.isBusy() && r.policy.candidates.unplacedCount.Load() == 2
+				return !r.policy.firstAttempts.isBusy() && r.policy.owed.Count(owed.Unplaced) == 2
 			})
 
 			up()
@@ -91,14 +94,14 @@ func TestInferredLetterWaitsForAPlaceWithoutAHold(t *testing.T) {
 	r.start(map[string]any{"on_failure": []string{"withhold"}})
 	r.keep(1)
 	r.policy.Lapsed(r.lapse(0, 5))
-	testkit.Eventually(t, "the dead letter waits", func() bool { return r.policy.candidates.unplacedCount.Load() == 1 })
+	testkit.Eventually(t, "the dead letter waits", func() bool { return r.policy.owed.Count(owed.Unplaced) == 1 })
 	if r.isHeld() {
 		t.Error("got a hold of a group without Rejects, want none")
 	}
 
 	up()
 	r.letters("dlq.orders", 1)
-	r.awaitNoCandidates()
+	r.awaitNothingOwed()
 }
 
 func TestClaimedRejectHoldsNoGroupAndCreatesNoTopic(t *testing.T) {
@@ -109,8 +112,66 @@ func TestClaimedRejectHoldsNoGroupAndCreatesNoTopic(t *testing.T) {
 	r.keep(2)
 	r.decide(r.request(0, reject(0, 0), release(1, 1)))
 
-	candidates := r.policy.candidates.rangeCount.Load()
-	if created := r.cluster.TopicInfo("dlq.new") != nil; r.isHeld() || candidates > 0 || created {
-		t.Errorf("got held=%v, %d candidates and created=%v, want no effect", r.isHeld(), candidates, created)
+	entries := r.policy.owed.Len()
+	if created := r.cluster.TopicInfo("dlq.new") != nil; r.isHeld() || entries > 0 || created {
+		t.Errorf("got held=%v, %d entries and created=%v, want no effect", r.isHeld(), entries, created)
+	}
+}
+
+// The test plays in virtual time, so it can show that a hold lasts.
+func TestHoldLastsUntilABatchHasRoom(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := newVirtualRig(t)
+		up := r.down(kerr.TopicAuthorizationFailed)
+		r.start(map[string]any{"spool": map[string]any{"max_bytes": "1MiB"}})
+		for offset := range int64(16) {
+			r.kept[offset] = policy.Record{Offset: offset, Value: make([]byte, 100<<10)}
+		}
+
+		r.decide(r.request(1, reject(0, 7)))
+		if got := results(r.decide(r.request(1, reject(8, 15)))); got != "8 released" {
+			t.Fatalf("got %q, want 8 released", got)
+		}
+		time.Sleep(90 * time.Second)
+		if spooled := len(r.spool()); spooled != 9 || !r.isHeld() {
+			t.Errorf("got %d spooled and held=%v, want room for one more dead letter, and still a hold", spooled, r.isHeld())
+		}
+
+		up()
+		time.Sleep(3 * time.Second)
+		if r.isHeld() {
+			t.Error("the group is held 3 s after the repair")
+		}
+	})
+}
+
+func TestGroupThatFillsTheTableIsHeld(t *testing.T) {
+	t.Parallel()
+	for lastChoice, wantsHold := range map[string]bool{"withhold": true, "forward": false} {
+		synctest.Test(t, func(t *testing.T) {
+			r := newVirtualRig(t)
+			r.owedTableSize = 40
+			up := r.down(kerr.TopicAuthorizationFailed)
+			r.start(map[string]any{"on_failure": []string{lastChoice}})
+			r.keep(200)
+
+			other := r.lapse(0, 5)
+			other.Group = "g2"
+			r.policy.Lapsed(other)
+			for offset := range int64(90) {
+				r.policy.Lapsed(r.lapse(2*offset, 5))
+			}
+			time.Sleep(time.Minute)
+			if holds := r.policy.HeldGroups(); r.isHeld() != wantsHold || len(holds) > 1 {
+				t.Errorf("%s: got the holds %v, want none for g2, and one for g1: %v", lastChoice, holds, wantsHold)
+			}
+
+			up()
+			time.Sleep(5 * time.Second)
+			if letters := len(r.allLetters("dlq.orders")); r.isHeld() || (wantsHold && letters != 91) {
+				t.Errorf("%s: got %d dead letters and held=%v, want all 91, and no hold", lastChoice, letters, r.isHeld())
+			}
+		})
 	}
 }
