@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"os"
+	"slices"
 	"syscall"
 	"time"
 
@@ -15,6 +16,7 @@ import (
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/audit"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
+	"github.com/ackproxy/ackproxy/policy/dlq"
 	"github.com/ackproxy/ackproxy/proxy"
 )
 
@@ -95,9 +97,22 @@ func (a *App) auditConfig(l *auditLog, chain *policy.Chain) audit.Config {
 		Sinks:            sinks,
 		Registerer:       a.Metrics,
 		OnError:          a.handleSinkError,
-		Wiring:           wiring.Audit{Envelope: a.config.Audit.UsesEnvelope() && !term.IsTerminal(os.Stdout)},
-		RequiresLogin:    (&saslProbe{upstream: a.config.Upstream.AnonymousClient()}).isSASLRequired,
+		Wiring: wiring.Audit{
+			Envelope:   a.config.Audit.UsesEnvelope() && !term.IsTerminal(os.Stdout),
+			SpoolBytes: a.spoolCapacity(),
+		},
+		RequiresLogin: (&saslProbe{upstream: a.config.Upstream.AnonymousClient()}).isSASLRequired,
 	}
+}
+
+// spoolCapacity returns how many bytes the spools of all dlq policies may hold.
+func (a *App) spoolCapacity() (bytes int64) {
+	for _, p := range a.config.Policies {
+		if settings := p.Settings().DLQ; slices.Contains(settings.OnFailure, dlq.Spool) {
+			bytes += settings.SpoolBytes
+		}
+	}
+	return bytes
 }
 
 // instanceName returns the name of this proxy, for the audit log and for rules.

@@ -37,7 +37,8 @@ const (
 type File struct {
 	path            string
 	report          func(error)
-	rotator         *rotator // nil: ackproxy does not rotate the file
+	rotator         *rotator      // nil: ackproxy does not rotate the file
+	reserve         *spoolReserve // nil: the file may fill its disk
 	reopenRequested atomic.Bool
 
 	// mu guards current, which the sink's goroutine replaces and Close ends.
@@ -244,6 +245,13 @@ func (f *File) writeLines(lines []byte) (wholeLineBytes int, err error) {
 	}
 
 	open := f.current
+	if open.lines.partialBytes == 0 && f.wouldUseReserve(len(lines)) {
+		if f.rotator != nil {
+			f.rotator.cleanUpWhileBlocked()
+		}
+		return 0, errSpoolReserve
+	}
+
 	if open.torn {
 		if _, err := open.Write([]byte("\n")); err != nil {
 			if f.rotator != nil { // this file may have filled the disk, and only a rotated one is shortened
@@ -256,7 +264,7 @@ func (f *File) writeLines(lines []byte) (wholeLineBytes int, err error) {
 
 	n, err := open.lines.writeTo(open, lines)
 	if err != nil && f.rotator != nil { // checkExternalChanges is not called while writes fail
-		f.rotator.retryUnfinishedCleanup()
+		f.rotator.cleanUpWhileBlocked()
 	}
 	return n, err
 }

@@ -19,6 +19,8 @@ const (
 	minWriteBytes = 64 << 10
 	// rotationRetryInterval is the pause after a rotation has failed.
 	rotationRetryInterval = 10 * time.Second
+	// blockedCleanupInterval is how often old files are checked while the current one takes no lines.
+	blockedCleanupInterval = time.Minute
 )
 
 // Rotation says when a file is rotated, and how long old files are kept. Zero values mean no limit.
@@ -40,7 +42,8 @@ type rotator struct {
 	report    func(error)
 	startedAt time.Time
 
-	failedAt time.Time // when a rotation last failed; only for the sink's goroutine
+	failedAt         time.Time // when a rotation last failed; only for the sink's goroutine
+	blockedCleanupAt time.Time // when cleanUpWhileBlocked last requested a cleanup; only for the sink's goroutine
 
 	cleanupRequests chan struct{} // one token, for the background goroutine
 	unfinished      atomic.Bool   // it has left a file that was in use
@@ -175,6 +178,15 @@ func (r *rotator) requestCleanup() {
 // retryUnfinishedCleanup requests another cleanup if a file was in use the last time.
 func (r *rotator) retryUnfinishedCleanup() {
 	if r.unfinished.Swap(false) {
+		r.requestCleanup()
+	}
+}
+
+// cleanUpWhileBlocked is for a file that takes no lines. No rotation comes then, and yet old files must expire.
+func (r *rotator) cleanUpWhileBlocked() {
+	r.retryUnfinishedCleanup()
+	if time.Since(r.blockedCleanupAt) >= blockedCleanupInterval {
+		r.blockedCleanupAt = time.Now()
 		r.requestCleanup()
 	}
 }
