@@ -17,6 +17,7 @@ import (
 	"regexp"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -39,7 +40,7 @@ type disk struct {
 	image, mount string
 }
 
-func newDisk(t *testing.T) *disk {
+func newDisk(t *testing.T, env ...string) *disk {
 	dir := t.TempDir()
 	d := &disk{image: filepath.Join(dir, "image"), mount: filepath.Join(dir, "disk")}
 	check(t, os.Mkdir(d.mount, 0o700))
@@ -51,7 +52,7 @@ func newDisk(t *testing.T) *disk {
 	}
 	check(t, os.Mkdir(filepath.Join(d.mount, "state"), 0o700))
 	var err error
-	d.Gateway, err = gateway.Start(t.Context(), gateway.Options{Upstream: testkit.Broker(t).ListenAddrs()[0], Brokers: 1, Dir: dir})
+	d.Gateway, err = gateway.Start(t.Context(), gateway.Options{Upstream: testkit.Broker(t).ListenAddrs()[0], Brokers: 1, Dir: dir, Env: env})
 	check(t, err)
 	t.Cleanup(func() {
 		if d.Running() {
@@ -135,6 +136,34 @@ func TestDiskFillsBetweenRuns(t *testing.T) {
 	gap := regexp.MustCompile(fmt.Sprintf(`"kind":"gap".*"share.ack":%d\b`, 50-lines))
 	if err == nil || !gap.Match(log) {
 		t.Errorf("%d of 50 acknowledgements have a line, and no gap counts the rest:\n%s", lines, log)
+	}
+}
+
+func TestAuditFileLeavesRoomOnlyForASpool(t *testing.T) {
+	t.Parallel()
+	const reserve = "reserved for the spool"
+	for name, c := range map[string]struct{ policy, failure string }{
+		"built-in":     {`{name: dlq, builtin: dlq}`, reserve},
+		"stock plugin": {`{name: dlq, plugin: {stock: dlq}}`, reserve},
+		"no spool":     {`{name: dlq, builtin: dlq, config: {on_failure: [withhold]}}`, "no space left"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			d := newDisk(t, "ACKPROXY_EXTRA_POLICY="+c.policy, "ACKPROXY_AUDIT_JOURNAL_MAX_BYTES=2MiB")
+			available := func() int64 {
+				var fs syscall.Statfs_t
+				check(t, syscall.Statfs(d.mount, &fs))
+				return int64(fs.Bavail) * int64(fs.Bsize)
+			}
+			command(t, "fallocate", "--length", fmt.Sprint(available()-4<<20), filepath.Join(d.mount, "filler"))
+
+			testkit.Eventually(t, "the audit file fails", func() bool {
+				check(t, acknowledge(d.Bootstrap(), 200))
+				return strings.Contains(d.Logs(1000), "the audit log cannot be written")
+			})
+			if hasRoom := available() > 1<<20; hasRoom != (c.failure == reserve) || !strings.Contains(d.Logs(1000), c.failure) {
+				t.Errorf("got %d free bytes, want room only for a spool, and %q in the log", available(), c.failure)
+			}
+		})
 	}
 }
 
