@@ -160,6 +160,9 @@ audit:
   # format of audit events on standard output: envelope is safe in a search index that other applications share.
   # Files and topics always get the original
   format: original
+  # format that applies unless audit.format is set anywhere. The charts and ackproxy inject set it to envelope
+  # (original, envelope)
+  default_format: original
   # name of this proxy in the audit log; the default is the name of the host or pod
   instance: ""
   journal:

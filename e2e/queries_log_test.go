@@ -17,6 +17,7 @@ import (
 	"github.com/ackproxy/ackproxy/e2e/attack"
 	"github.com/ackproxy/ackproxy/e2e/deadletter"
 	"github.com/ackproxy/ackproxy/e2e/gateway"
+	"github.com/ackproxy/ackproxy/internal/auditformat/envelope"
 	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
@@ -226,7 +227,12 @@ func (r *queriesRig) archive(t *testing.T, folder string) []*event.Event {
 	lines := bytes.SplitAfter(text, []byte("\n"))
 	half := len(lines) / 2
 	older := bytes.Join(lines[:half], nil)
-	newer := bytes.Join(lines[half/2:], nil)
+	newer := bytes.Join(lines[half/2:half*3/2], nil)
+	for _, line := range lines[half*3/2:] { // as from a pod's log
+		if len(line) > 0 {
+			newer = envelope.Append(newer, line)
+		}
+	}
 	for name, log := range map[string][]byte{"audit.jsonl.1.gz": zipped(t, older), "audit.jsonl": append([]byte("{\"v\":1,\"typ\n"), newer...)} {
 		if err := os.WriteFile(filepath.Join(folder, name), log, 0o644); err != nil {
 			t.Fatal(err)

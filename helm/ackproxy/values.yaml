@@ -31,7 +31,7 @@ config:
   protocol: {} # max_frame, max_in_flight, max_buffered, keep_records, header_timeout, unknown_apis, sasl_v0, txn_share_acknowledge
   policies: [] # ackproxy applies the policies in this order
   audit:
-    # format: envelope # if pod logs go to OpenSearch or Elasticsearch: docs/reference/log-shippers.md
+    # format: original # of audit events on standard output. Default: envelope. See docs/reference/log-shippers.md
     sinks:
       - type: stdout
   drain:

@@ -214,6 +214,8 @@ spec:
               value: ""
             - name: ACKPROXY_ADMIN_LISTEN
               value: ""
+            - name: ACKPROXY_AUDIT_DEFAULT_FORMAT
+              value: envelope
             - name: GOMAXPROCS
               value: "2"
           envFrom:

@@ -159,6 +159,8 @@ spec:
               value: ""
             - name: ACKPROXY_ADMIN_LISTEN
               value: ""
+            - name: ACKPROXY_AUDIT_DEFAULT_FORMAT
+              value: envelope
           ports:
             - name: bootstrap
               containerPort: 19092

@@ -55,7 +55,7 @@ func TestChaosInPods(t *testing.T) {
 		for _, file := range files {
 			log, err := os.ReadFile(file)
 			check(t, err)
-			if regexp.MustCompile(pattern).Match(log) {
+			if regexp.MustCompile(pattern).MatchString(withoutEnvelopes(string(log))) {
 				n++
 			}
 		}

@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/e2e/kafka"
+	"github.com/ackproxy/ackproxy/internal/auditformat/envelope"
 	"github.com/ackproxy/ackproxy/internal/certs/certgen"
 	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/internal/testkit/testenv"
@@ -132,12 +133,23 @@ func images(t *testing.T, dir string) {
 	}
 }
 
+// withoutEnvelopes returns the log of a container with its audit events in the original format.
+func withoutEnvelopes(log string) string {
+	lines := strings.Split(log, "\n")
+	for i, line := range lines {
+		if at := strings.Index(line, envelope.Start); at >= 0 {
+			lines[i] = line[:at] + string(envelope.Original([]byte(line[at:])))
+		}
+	}
+	return strings.Join(lines, "\n")
+}
+
 // audited reports whether the sidecar of a pod has audited an accepted record. pod is the beginning of the pod's name.
 func audited(logs, pod string) bool {
 	files, _ := filepath.Glob(filepath.Join(logs, "default_"+pod+"*", "ackproxy", "*.log"))
 	for _, file := range files {
 		text, _ := os.ReadFile(file)
-		for line := range strings.SplitSeq(string(text), "\n") {
+		for line := range strings.SplitSeq(withoutEnvelopes(string(text)), "\n") {
 			_, line, _ = strings.Cut(line, " F ")
 			var event struct {
 				Type    string

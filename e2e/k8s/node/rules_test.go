@@ -4,7 +4,6 @@ package node
 
 import (
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -59,7 +58,11 @@ func TestRulesInPods(t *testing.T) {
 	await := func(pod, text string) {
 		testkit.Within(t, 4*time.Minute, text+" in the log of "+pod, func() bool {
 			files, _ := filepath.Glob(filepath.Join(logs, "default_"+pod+"*", "ackproxy", "0.log")) // a restart has another number
-			return len(files) == 1 && exec.Command("grep", "-qF", text, files[0]).Run() == nil
+			if len(files) != 1 {
+				return false
+			}
+			log, _ := os.ReadFile(files[0])
+			return strings.Contains(withoutEnvelopes(string(log)), text)
 		})
 	}
 	apply("rules: []")
@@ -99,7 +102,7 @@ func TestPauseInPods(t *testing.T) {
 		jq 'del(.metadata.resourceVersion)' | ackproxy inject -f - --image registry.example.com/ackproxy:0.16.0 | kubectl replace -f -`)
 	wantSidecars(t, dir, "ackproxy ackproxy")
 	count := func(text string) int {
-		return strings.Count(run(t, "", "kubectl", "logs", "-l", "app=billing", "-c", "ackproxy", "--tail=-1"), text)
+		return strings.Count(withoutEnvelopes(run(t, "", "kubectl", "logs", "-l", "app=billing", "-c", "ackproxy", "--tail=-1")), text)
 	}
 	await := func(text string, times int) {
 		testkit.Within(t, 4*time.Minute, text+" in both sidecars", func() bool { return count(text) >= times })

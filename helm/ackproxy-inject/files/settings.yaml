@@ -43,6 +43,7 @@
 - audit.extra_sink
 - audit.stdout
 - audit.format
+- audit.default_format
 - audit.instance
 - audit.journal.max_bytes
 - audit.journal.intents

@@ -40,6 +40,10 @@ spec:
           value: ""
         {{- end }}
         {{- end }}
+        {{- if not (or (has "ACKPROXY_AUDIT_DEFAULT_FORMAT" $given) (.Values.config.audit).format (.Values.config.audit).default_format) }}
+        - name: ACKPROXY_AUDIT_DEFAULT_FORMAT
+          value: envelope
+        {{- end }}
         {{- with .Values.extraEnv }}
         {{- toYaml . | nindent 8 }}
         {{- end }}

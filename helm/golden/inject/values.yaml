@@ -137,7 +137,7 @@ spec:
       expression: >-
         {
           "args": dyn(["run", "-c", "/etc/ackproxy/config.yaml"]),
-          "env": dyn([{"name": dyn("ACKPROXY_ADMIN_LISTEN"), "value": dyn(":9464")}, {"name": dyn("ACKPROXY_AUDIT_ACQUISITIONS"), "value": dyn("false")}, {"name": dyn("ACKPROXY_AUDIT_EXTRA_SINK"), "value": dyn("{\"cluster\":{\"bootstrap\":[\"audit-kafka:9093\"],\"sasl\":{\"mechanism\":\"SCRAM-SHA-512\",\"password_file\":\"/secrets/audit/password\",\"username\":\"audit-writer\"},\"tls\":{}},\"create\":{\"partitions\":24},\"topic\":\"ackproxy.audit\",\"type\":\"kafka\"}")}, {"name": dyn("ACKPROXY_AUDIT_STDOUT"), "value": dyn("unsent")}, {"name": dyn("ACKPROXY_DRAIN_TIMEOUT"), "value": dyn("10s")}, {"name": dyn("ACKPROXY_EXTRA_POLICY"), "value": dyn("{\"name\":\"dlq\",\"builtin\":\"dlq\",\"config\":{\"cluster\":{\"sasl\":{\"mechanism\":\"SCRAM-SHA-512\",\"password_file\":\"/secrets/dlq/password\",\"username\":\"dlq\"}},\"create\":{},\"spool\":{\"max_bytes\":\"2GiB\"}}}")}, {"name": dyn("ACKPROXY_LISTEN_BOOTSTRAP"), "value": dyn("127.0.0.1:19092")}, {"name": dyn("ACKPROXY_PROTOCOL_MAX_IN_FLIGHT"), "value": dyn("64")}, {"name": dyn("ACKPROXY_STATE_DIR"), "value": dyn("/var/lib/ackproxy")}, {"name": dyn("ACKPROXY_STATE_EPHEMERAL"), "value": dyn("true")}]),
+          "env": dyn([{"name": dyn("ACKPROXY_ADMIN_LISTEN"), "value": dyn(":9464")}, {"name": dyn("ACKPROXY_AUDIT_ACQUISITIONS"), "value": dyn("false")}, {"name": dyn("ACKPROXY_AUDIT_DEFAULT_FORMAT"), "value": dyn("envelope")}, {"name": dyn("ACKPROXY_AUDIT_EXTRA_SINK"), "value": dyn("{\"cluster\":{\"bootstrap\":[\"audit-kafka:9093\"],\"sasl\":{\"mechanism\":\"SCRAM-SHA-512\",\"password_file\":\"/secrets/audit/password\",\"username\":\"audit-writer\"},\"tls\":{}},\"create\":{\"partitions\":24},\"topic\":\"ackproxy.audit\",\"type\":\"kafka\"}")}, {"name": dyn("ACKPROXY_AUDIT_STDOUT"), "value": dyn("unsent")}, {"name": dyn("ACKPROXY_DRAIN_TIMEOUT"), "value": dyn("10s")}, {"name": dyn("ACKPROXY_EXTRA_POLICY"), "value": dyn("{\"name\":\"dlq\",\"builtin\":\"dlq\",\"config\":{\"cluster\":{\"sasl\":{\"mechanism\":\"SCRAM-SHA-512\",\"password_file\":\"/secrets/dlq/password\",\"username\":\"dlq\"}},\"create\":{},\"spool\":{\"max_bytes\":\"2GiB\"}}}")}, {"name": dyn("ACKPROXY_LISTEN_BOOTSTRAP"), "value": dyn("127.0.0.1:19092")}, {"name": dyn("ACKPROXY_PROTOCOL_MAX_IN_FLIGHT"), "value": dyn("64")}, {"name": dyn("ACKPROXY_STATE_DIR"), "value": dyn("/var/lib/ackproxy")}, {"name": dyn("ACKPROXY_STATE_EPHEMERAL"), "value": dyn("true")}]),
           "envFrom": dyn([{"secretRef": dyn({"name": dyn("aws")})}]),
           "image": dyn("registry.example.com/ackproxy@sha256:0000000000000000000000000000000000000000000000000000000000000000"),
           "imagePullPolicy": dyn("Always"),
@@ -889,6 +889,8 @@ spec:
               value: ":9464"
             - name: ACKPROXY_AUDIT_ACQUISITIONS
               value: "false"
+            - name: ACKPROXY_AUDIT_DEFAULT_FORMAT
+              value: "envelope"
             - name: ACKPROXY_AUDIT_EXTRA_SINK
               value: "{\"cluster\":{\"bootstrap\":[\"audit-kafka:9093\"],\"sasl\":{\"mechanism\":\"SCRAM-SHA-512\",\"password_file\":\"/etc/ackproxy/stand-in\",\"username\":\"audit-writer\"},\"tls\":{}},\"create\":{\"partitions\":24},\"topic\":\"ackproxy.audit\",\"type\":\"kafka\"}"
             - name: ACKPROXY_AUDIT_STDOUT

@@ -72,7 +72,8 @@ func (l *loader) checkAuditStorage(sinks []audit.Sink, paths []string) {
 	usesStdout := c.Audit.PrintsUnsent() || slices.ContainsFunc(sinks, func(s audit.Sink) bool {
 		return s.Type == audit.Stdout
 	})
-	if c.Audit.UsesEnvelope() && c.Audit.hasSink(audit.File) && !usesStdout {
+	_, isFormatChosen := l.origins["audit.format"]
+	if isFormatChosen && c.Audit.UsesEnvelope() && c.Audit.hasSink(audit.File) && !usesStdout {
 		const path = "audit.format"
 		l.warnAt(l.nearestOrigin(path), path,
 			"envelope applies only to standard output, and files keep the original format",
@@ -99,6 +100,14 @@ func (a *Audit) PrintsUnsent() bool { return a.Stdout == stdoutUnsent && !a.hasS
 
 // UsesEnvelope reports whether standard output gets each audit event in an envelope.
 func (a *Audit) UsesEnvelope() bool { return a.Format == "envelope" }
+
+// applyDefaultAuditFormat lets a chart choose the format for those who have chosen none. The variable for audit.format
+// would override a user's file, which a chart cannot read.
+func (l *loader) applyDefaultAuditFormat() {
+	if _, chosen := l.origins["audit.format"]; !chosen {
+		l.config.Audit.Format = l.config.Audit.DefaultFormat
+	}
+}
 
 // dropDefaultStdoutSinkIfFallbackOnly applies audit.stdout. Without a topic, the default sink stays, or there would be
 // no log.

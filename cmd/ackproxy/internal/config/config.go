@@ -126,12 +126,13 @@ type Audit struct {
 	DeliveryLimit   int            `yaml:"delivery_limit" default:"5" min:"2" max:"32767" help:"delivery limit to assume for a group if neither the brokers nor delivery_limits give one; a higher delivery count that is seen replaces it"`
 	DeliveryLimits  map[string]int `yaml:"delivery_limits" default:"" min:"2" max:"32767" help:"share.delivery.count.limit by group, for when no dlq policy can read it from the brokers"`
 
-	ExtraSink string        `yaml:"extra_sink" controls:"ok" help:"an additional sink, for use in an environment variable: a value as for --audit, or an entry of sinks on one line"`
-	Stdout    string        `yaml:"stdout" default:"all" one:"all,unsent" help:"which audit events go to standard output when there is a kafka sink, and sinks does not list stdout: unsent replaces the default sink, and prints only the events that could not be sent at shutdown"`
-	Format    string        `yaml:"format" default:"original" one:"original,envelope" help:"format of audit events on standard output: envelope is safe in a search index that other applications share. Files and topics always get the original"`
-	Instance  string        `yaml:"instance" expand:"text" help:"name of this proxy in the audit log; the default is the name of the host or pod"`
-	Journal   audit.Journal `yaml:"journal"`
-	Digest    audit.Digest  `yaml:"digest"`
+	ExtraSink     string        `yaml:"extra_sink" controls:"ok" help:"an additional sink, for use in an environment variable: a value as for --audit, or an entry of sinks on one line"`
+	Stdout        string        `yaml:"stdout" default:"all" one:"all,unsent" help:"which audit events go to standard output when there is a kafka sink, and sinks does not list stdout: unsent replaces the default sink, and prints only the events that could not be sent at shutdown"`
+	Format        string        `yaml:"format" default:"original" one:"original,envelope" help:"format of audit events on standard output: envelope is safe in a search index that other applications share. Files and topics always get the original"`
+	DefaultFormat string        `yaml:"default_format" default:"original" one:"original,envelope" help:"format that applies unless audit.format is set anywhere. The charts and ackproxy inject set it to envelope"`
+	Instance      string        `yaml:"instance" expand:"text" help:"name of this proxy in the audit log; the default is the name of the host or pod"`
+	Journal       audit.Journal `yaml:"journal"`
+	Digest        audit.Digest  `yaml:"digest"`
 }
 
 // Admin has the settings of the admin port.
