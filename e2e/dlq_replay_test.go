@@ -107,10 +107,10 @@ func replayAfterPause(f *dlqFixture) {
 	consumer := r.startConsumer()
 	f.eventually("ackproxy pause"+control+" && echo succeeded", "succeeded")
 	r.awaitAudit(`"unstored"`)
-	r.produceRecords(lossRecords)
 
 	consumer.Close()
 	f.must(f.proxy.Stop())
+	r.produceRecords(lossRecords) // earlier, the proxy would have the start offset saved
 	f.must(f.proxy.Restart(f.ctx))
 	f.command("resume"+control, 0)
 	consumer = r.startConsumer()

@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"encoding/json"
+	"fmt"
 	"os"
 	"os/exec"
 	"regexp"
@@ -29,15 +30,17 @@ const (
 	takeAllOut = `rules: [{name: all-out, match: {group: "*", type: fetch, member: "*"}, do: {pause: true}}]`
 )
 
-// After a pause, slow start applies. A pause names the partitions without a stored start offset, no ok hides their
-// skipped records, and the manual's reset brings them back. Removing a member from its group loses no record. A member
+// After a pause, slow start applies. A restart in a pause skips no waiting record. A pause names the partitions without
+// a stored start offset, no ok hides the records that arrive there in a restart, and the manual's reset brings them back.
+// Removing a member from its group loses no record. A member
 // stays out while it holds records, and one that never rejoins is named. make rules measures slow start, fit_lock,
 // quotas and rates on three brokers.
 func TestEdgesOfAPause(t *testing.T) {
 	c := sharedCluster(t, oneBroker)
 	sideBySide(t, map[string]func(*testing.T){
 		"easing":       func(t *testing.T) { easing(t, c) },
-		"unstored":     func(t *testing.T) { skipInPause(t, c) },
+		"saved":        func(t *testing.T) { restartInPause(t, c) },
+		"unstored":     func(t *testing.T) { skipInRestart(t, c) },
 		"out-unstored": func(t *testing.T) { takeOutWithoutPositions(t, c) },
 		"holds":        func(t *testing.T) { staysOutWhileItHolds(t, c) },
 		"not-rejoined": func(t *testing.T) { neverRejoins(t, c) },
@@ -110,12 +113,13 @@ func easing(t *testing.T, c *kafka.Cluster) {
 }
 
 // latestGroup starts a member of a group that begins at the latest offset, in three partitions. Only the first has a stored position.
-// The second has older records.
+// All have older records, and the second has five.
 func (r *rulesRig) latestGroup() (m *client.Client, accepted int) {
 	r.produceTo(5, 1)
+	r.produceTo(1, 0, 2)
 	g := group(r.T, r.cluster, "g", map[string]string{"share.auto.offset.reset": "latest"})
 	m = start(r.T, r.worker(client.Kgo, g, 0))
-	r.awaitStartOffset(g)
+	r.awaitStartOffsets(g)
 	r.produceTo(1, 0)
 	r.awaitAccepted(m, 1)
 	testkit.Eventually(r, "a stored position", func() bool {
@@ -132,19 +136,74 @@ func (r *rulesRig) accounted(group string, args ...string) (findings.CheckResult
 	return report.Topics[0].Checks[findings.Accounted], report.Topics[0].Reasons[findings.Accounted]
 }
 
-// A member restarts in a pause, and its group skips what waits in two partitions.
-func skipInPause(t *testing.T, c *kafka.Cluster) {
+func (r *rulesRig) status() []byte {
+	program, err := gateway.PlainProgram()
+	noError(r, err)
+	status, _ := exec.Command(program, "status", "--admin", r.proxy.Admin).Output()
+	return status
+}
+
+// Records wait in a pause, also in two partitions without a stored start offset. Then the member and the proxy restart.
+func restartInPause(t *testing.T, c *kafka.Cluster) {
+	r := newWideRulesRig(t, c, "rules: []", false, 3)
+	first, before := r.latestGroup()
+	g := first.Group
+	r.setRules(pauseAll)
+	r.awaitPausedRounds(1) // a fetch from before the rule would bring records
+	warns := func() bool { return strings.Contains(string(r.status()), "saved start offset") }
+	testkit.Eventually(t, "a warning of unsaved start offsets", warns)
+
+	r.produceTo(10, 0, 1, 2)
+	testkit.Eventually(t, "the end of the warning", func() bool { return !warns() })
+	r.stopWithoutErrors(first)
+	if got := len(acks(time.Time{}, first)) - before; got != 0 {
+		t.Errorf("%d records were delivered in the pause, want none", got)
+	}
+
+	noError(t, r.proxy.Stop(), r.proxy.Restart(t.Context()))
+	second := start(t, r.worker(client.Kgo, g, 1))
+	r.awaitMembers(g, 1)
+	r.setRules("rules: []")
+	r.awaitAccepted(second, 30)
+	r.awaitSettled(g)
+	r.stopWithoutErrors(second)
+
+	var repeated []string
+	for _, e := range acks(time.Time{}, second) {
+		if e.DeliveryCount > 1 {
+			repeated = append(repeated, fmt.Sprintf("%d/%d:%d", e.Partition, e.Offset, e.DeliveryCount))
+		}
+	}
+	slices.Sort(repeated)
+	if want := []string{"1/5:2", "2/1:2"}; !slices.Equal(repeated, want) {
+		t.Errorf("got the later delivery attempts %v, want %v: only the first record of each unsaved partition", repeated, want)
+	}
+
+	noError(t, r.proxy.Stop())
+	if result, reason := r.accounted(g, "--upstream", c.Bootstrap()); result != findings.OK {
+		t.Errorf("accounted is %s, want ok: %s", result, reason)
+	}
+	for _, f := range r.report(g).Findings {
+		if f.Kind != findings.Limited {
+			t.Errorf("got the finding %+v, want only the pause and its slow start", f)
+		}
+	}
+	story := strings.Join(strings.Fields(string(r.read("explain", r.topic+"/1/5"))), " ")
+	if strings.Contains(story, "Missing") || !strings.Contains(story, "start offset") {
+		t.Errorf("explain does not give the reason for the first delivery attempt:\n%s", story)
+	}
+}
+
+// Records arrive in two idle partitions while the member of a paused group restarts. Nothing can have saved their start offsets.
+func skipInRestart(t *testing.T, c *kafka.Cluster) {
 	r := newWideRulesRig(t, c, "rules: []", false, 3)
 	first, _ := r.latestGroup()
 	g, unstored := first.Group, r.topic+":1,2"
 	r.setRules(pauseAll)
 	r.awaitPausedRounds(1) // a fetch from before the rule would bring records
 	r.awaitLog(`"partitions":"` + unstored + `"`)
-	program, err := gateway.PlainProgram()
-	noError(t, err)
 	testkit.EventuallyAll(t, func(a *testkit.Attempt) {
-		status, _ := exec.Command(program, "status", "--admin", r.proxy.Admin).Output()
-		for name, text := range map[string][]byte{"status": status, "report": r.read("report")} {
+		for name, text := range map[string][]byte{"status": r.status(), "report": r.read("report")} {
 			words := strings.Join(strings.Fields(string(text)), " ")
 			if !strings.Contains(words, "no saved start offset in "+unstored) || !strings.Contains(words, "earliest") {
 				a.Errorf("%s does not name the partitions and the remedy:\n%s", name, text)
@@ -152,8 +211,8 @@ func skipInPause(t *testing.T, c *kafka.Cluster) {
 		}
 	})
 
-	r.produceTo(10, 0, 1, 2)
 	noError(t, first.Stop())
+	r.produceTo(10, 0, 1, 2)
 	second := start(t, r.worker(client.Kgo, g, 1))
 	r.awaitMembers(g, 1)
 	r.setRules("rules: []")

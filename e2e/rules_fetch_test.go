@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ackproxy/ackproxy/e2e/attack"
 	"github.com/ackproxy/ackproxy/e2e/client"
@@ -279,6 +279,7 @@ func (r *rulesRig) latestStream() string {
 func (f fetchTrial) newGroup(t *testing.T) {
 	const records = 20
 	r := newRulesRig(t, f.cluster, `rules: [{name: not-yet, match: {group: "*", type: fetch}, do: {pause: true}}]`, false)
+	r.produce(1)
 	var members []*client.Client
 	for _, kind := range f.kinds {
 		g := group(t, f.cluster, string(kind), map[string]string{"share.auto.offset.reset": "latest"})
@@ -286,7 +287,7 @@ func (f fetchTrial) newGroup(t *testing.T) {
 	}
 	for _, m := range members {
 		testkit.Within(t, 3*time.Minute, "a paused fetch of "+m.Group, func() bool { return len(r.limitLines(event.KindLimited, m.Group)) > 0 })
-		r.awaitStartOffset(m.Group)
+		r.awaitStartOffsets(m.Group)
 	}
 	r.produce(records)
 	time.Sleep(time.Second) // of fetches that would bring the records
@@ -320,22 +321,30 @@ func olderLimits(t *testing.T, c *kafka.Cluster, recordLimit bool) {
 	}
 }
 
-// awaitStartOffset waits until the partition's leader has set the start offset of a group. It stores that only with the first
-// acknowledgement, so no administrator can ask for it. But it refuses an acknowledgement in another way before that.
-func (r *rulesRig) awaitStartOffset(group string) {
+// awaitStartOffsets waits until the broker has set the start offsets of a group with latest. Each partition must have a record
+// from before the group. The broker stores a start offset only with the first acknowledgement, so no administrator can ask for it.
+// But it accepts an acknowledgement of that older record from the moment at which the start offset is past it.
+func (r *rulesRig) awaitStartOffsets(group string) {
 	topics, err := r.cluster.Admin().ListTopics(r.Context(), r.topic)
 	noError(r, err)
-	id := [16]byte(topics[r.topic].ID)
-	testkit.Within(r, time.Minute, "the start offset of "+group, func() bool {
-		conn, err := attack.Dial(r.cluster.Nodes[0].Client(), "")
+	for partition := range r.partitions {
+		leader, err := r.cluster.Leader(r.Context(), r.topic, partition)
 		noError(r, err)
-		defer conn.Close()
-		m := attack.Member{Group: group, ID: "AAAAAAAAAAAAAAAAAAAAAg"}
-		_, err = conn.Ask(m.Fetch(0))
-		noError(r, err)
-		m.Epoch++
-		answer, err := conn.Ask(m.Acknowledge(attack.Ack{Topic: id, Types: []int8{policy.Accept}}))
-		noError(r, err)
-		return attack.Code(answer, id) == kerr.InvalidRecordState.Code
-	})
+		node := r.cluster.Nodes[slices.IndexFunc(r.cluster.Nodes, func(n *kafka.Node) bool { return n.ID == leader })]
+		older := attack.Ack{Topic: topics[r.topic].ID, Partition: partition, Types: []int8{policy.Accept}}
+
+		testkit.Within(r, time.Minute, "the start offset of "+group, func() bool {
+			conn, err := attack.Dial(node.Client(), "")
+			noError(r, err)
+			defer conn.Close()
+			m := attack.Member{Group: group, ID: "AAAAAAAAAAAAAAAAAAAAAg"}
+			_, err = conn.Ask(m.Fetch(0))
+			noError(r, err)
+			m.Epoch++
+			answer, err := conn.Ask(m.Acknowledge(older))
+			noError(r, err)
+			resp := answer.(*kmsg.ShareAcknowledgeResponse)
+			return resp.ErrorCode == 0 && resp.Topics[0].Partitions[0].ErrorCode == 0
+		})
+	}
 }

@@ -138,7 +138,8 @@ func (e *indexedEvent) parseTarget() (Target, bool) {
 func ConcernsAllRecords(text []byte) bool {
 	l := auditline.Scan(text)
 	switch string(l.ControlKind()) {
-	case event.KindStart, event.KindStop, event.KindGap, event.KindMissed, event.KindUnanswered:
+	case event.KindStart, event.KindStop, event.KindGap, event.KindMissed, event.KindUnanswered,
+		event.KindHiddenDelivery:
 		return true
 	}
 	return false

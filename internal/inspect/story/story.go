@@ -43,6 +43,7 @@ type Story struct {
 	ByClock    bool               // delivery counts did not determine the order, so the clocks of different proxies did
 	Proxies    []string           // whose logs were read
 	Gaps       []coverage.Gap     // gaps in the log that may concern the record
+	Hidden     []int              // delivery counts that proxies have used to save the group's start offset, sorted
 	Limits     []*limitlog.Limit  // the group's fetch limits that have delayed the record, or may delay it
 	Events     []*Event           // the events of the story, in order of time
 
@@ -139,6 +140,7 @@ func Build(offset int64, events []*Event, log Log) (stories []*Story) {
 	for _, facts := range found {
 		s := &Story{Record: Record{Offset: offset}, Proxies: proxies}
 		if latest := s.buildDeliveries(facts); len(s.Events) > 0 {
+			s.Hidden = hiddenDeliveryCounts(&s.Record, events)
 			s.setResultAndGaps(&latest, &log, unanswered[s.Record.Group])
 			s.Limits = log.matchingGroupLimits(s.Record.Group, s.mayBeDelayedBy)
 			stories = append(stories, s)
@@ -326,7 +328,8 @@ func (s *Story) mayMissEventsInGap(gap *coverage.Gap) bool {
 		return false
 	}
 	for i, d := range s.Deliveries { // another proxy can only have had a delivery that the story lacks
-		if d.Count != i+1 || gap.MayConcernStream(d.To.Origin()) {
+		hiddenBefore, _ := slices.BinarySearch(s.Hidden, d.Count)
+		if d.Count != i+1+hiddenBefore || gap.MayConcernStream(d.To.Origin()) {
 			return true
 		}
 	}

@@ -132,6 +132,7 @@ type Hooks struct {
 	Rules []Rules
 	// DownPolicy names a policy that pauses all deliveries because its process is down.
 	DownPolicy func() string
-	// Report is called at the start and the end of each limit, and each minute in between. It may wait.
+	// Report is called at the start and the end of each limit, and each minute in between. It is also called for
+	// each hidden delivery. It may wait.
 	Report func(kind string, c *event.Control)
 }

@@ -51,9 +51,10 @@ type Tracker struct {
 
 	mu            sync.Mutex
 	active        map[periodKey]*limitPeriod
-	quotaUsed     map[quotaKey]int // how many active periods count against each quota
-	waiting       map[string]int   // how many active periods keep records waiting, by group
-	quotaWarnedAt time.Time        // when a used-up quota was last logged
+	quotaUsed     map[quotaKey]int       // how many active periods count against each quota
+	waiting       map[string]int         // how many active periods keep records waiting, by group
+	quotaWarnedAt time.Time              // when a used-up quota was last logged
+	hidden        []event.HiddenDelivery // not reported yet
 	closed        bool
 	stop          chan struct{} // nil unless runReportLoop runs
 	watching      sync.WaitGroup
@@ -192,13 +193,17 @@ func (t *Tracker) beginPeriod(k periodKey, q quotaKey, now time.Time) *limitPeri
 	t.active[k] = p
 	t.quotaUsed[q]++
 	t.adjustWaitingCount(p, 1)
+	t.startReportLoop()
+	return p
+}
 
+// startReportLoop does nothing if the loop runs. The caller holds the lock.
+func (t *Tracker) startReportLoop() {
 	if t.stop == nil {
 		stop := make(chan struct{})
 		t.stop = stop
 		t.watching.Go(func() { t.runReportLoop(stop) })
 	}
-	return p
 }
 
 func (p *limitPeriod) recordMember(m event.LimitedMember, now time.Time) {
@@ -225,19 +230,22 @@ func (t *Tracker) runReportLoop(stop <-chan struct{}) {
 	}
 }
 
-// reportDueEvents reports what is due, and returns false if no limit is left.
-func (t *Tracker) reportDueEvents() (anyLimitLeft bool) {
+// reportDueEvents reports what is due, and returns false if nothing is left.
+func (t *Tracker) reportDueEvents() (anyLeft bool) {
 	for _, p := range t.activePeriods() {
 		// without the lock, because it takes others
 		isActive := p.Reason.concernsSingleFetch() || t.IsLimitActive(p.Limit, p.group)
 		t.reportEvents(t.takeDueEvents(p, isActive, false))
 	}
+	t.reportHiddenDeliveries()
+
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if len(t.active) == 0 {
+	anyLeft = len(t.active)+len(t.hidden) > 0
+	if !anyLeft {
 		t.stop = nil
 	}
-	return len(t.active) > 0
+	return anyLeft
 }
 
 // activePeriods returns the active limits, the oldest first.
@@ -433,6 +441,7 @@ func (t *Tracker) Close() {
 		return
 	}
 
+	t.reportHiddenDeliveries()
 	for _, p := range t.activePeriods() {
 		t.reportEvents(t.takeDueEvents(p, p.Reason.concernsSingleFetch() || t.IsLimitActive(p.Limit, p.group), true))
 	}

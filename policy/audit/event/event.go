@@ -281,6 +281,8 @@ type Control struct {
 	Members []LimitedMember `json:"members"` // in "limited" and "limit_ended": up to 16 members that the limit has applied to within a minute
 
 	Fetches *UnansweredFetches `json:"fetches"` // in "unanswered": fetches that may have acquired records between "from" and "to"
+
+	Hidden *HiddenDelivery `json:"hidden"` // in "hidden_delivery": the records that no consumer has received
 }
 
 // UnansweredFetches counts fetches whose response the proxy has not seen. Each may have used up a delivery of any

@@ -48,3 +48,15 @@ type LimitedMember struct {
 	MemberID string `json:"member_id"`
 	ClientID string `json:"client_id"`
 }
+
+// HiddenDelivery names records that the proxy has taken from a broker and not passed on, so that the broker saves the
+// start offset of a paused group. They have lost a delivery attempt.
+type HiddenDelivery struct {
+	Group         string `json:"group"`
+	Topic         string `json:"topic"`
+	TopicID       string `json:"topic_id"`
+	Partition     int32  `json:"partition"`
+	First         Offset `json:"first"`
+	Last          Offset `json:"last"`
+	DeliveryCount int    `json:"delivery_count"`
+}

@@ -71,6 +71,8 @@ const (
 
 	KindLimited    = "limited"     // the proxy has begun to pause or limit the deliveries to a group, or still does
 	KindLimitEnded = "limit_ended" // that has ended
+
+	KindHiddenDelivery = "hidden_delivery" // the proxy has used a delivery attempt to save a start offset
 )
 
 // Values of Control.Reason for KindLimited and KindLimitEnded.

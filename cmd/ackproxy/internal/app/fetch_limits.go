@@ -34,6 +34,13 @@ func (a *App) firstPausingPolicy() string {
 // auditFetchLimit writes an event about a limit on fetches. The members come last, so that their names cannot crowd out
 // the rest.
 func (a *App) auditFetchLimit(kind string, c *event.Control) {
+	if c.Hidden != nil {
+		for _, l := range a.allLogs {
+			l.Control(kind, audit.Field{Name: "hidden", Value: c.Hidden})
+		}
+		return
+	}
+
 	a.pauses.applyLimitEvent(c)
 	fields := []audit.Field{{Name: "reason", Value: c.Reason}, {Name: "from", Value: c.From}}
 	if !c.To.IsZero() {

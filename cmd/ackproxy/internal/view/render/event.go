@@ -405,6 +405,11 @@ func (w *eventWriter) describeControlEvent(e *story.Event, row *eventRow) {
 				fmt.Sprintf("no response to %s of %s from broker %d", english.Count(f.Count, "fetch"),
 					english.Named("group", f.Group), f.BrokerID))
 		}
+	case event.KindHiddenDelivery:
+		if h := e.Control.Hidden; h != nil {
+			row.addRemark(term.Plain, fmt.Sprintf("used a delivery attempt of %s/%d/%d to save the start offset of %s",
+				term.Visible(h.Topic), h.Partition, h.First, english.Named("group", h.Group)))
+		}
 	case "suppressed":
 		row.addRemark(term.Plain, english.Count(e.Control.LostEvents(), "event")+
 			" not logged: a flood of requests that changed nothing")

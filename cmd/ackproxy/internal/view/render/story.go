@@ -153,8 +153,8 @@ func summarizeStory(s *story.Story) string {
 	}
 
 	times := fmt.Sprintf("Delivered %d times", n)
-	if s.Last.Count > n {
-		times = fmt.Sprintf("Delivered %d times. The audit log has %d of these deliveries", s.Last.Count, n)
+	if all := s.Last.Count - len(s.Hidden); all > n {
+		times = fmt.Sprintf("Delivered %d times. The audit log has %d of these deliveries", all, n)
 	} else if n < 3 {
 		times = []string{"", "Delivered once", "Delivered twice"}[n]
 	}
@@ -162,6 +162,10 @@ func summarizeStory(s *story.Story) string {
 	text := times + ", to " + describeRecipients(s.Deliveries)
 	if last.After(first) {
 		text += ". Its history spans " + formatDuration(last.Sub(first))
+	}
+	for _, count := range s.Hidden {
+		text += fmt.Sprintf(". ackproxy used delivery attempt %d itself, to have the group's start offset saved "+
+			"while records were held back", count)
 	}
 	if s.ByClock {
 		text += ". The order below may be wrong if the proxies' clocks differ, because the delivery counts do not show it"
