@@ -36,6 +36,7 @@ type chainEntry struct {
 	failOpen       bool
 	// Traits.WritesDeadLetters, or what a plugin has declared by now
 	writesDeadLetters func() bool
+	runsLast          func() bool // it writes dead letters, or may
 	timeout           time.Duration
 	overdueCalls      atomic.Int32 // calls that still run after their deadline
 }
@@ -57,8 +58,10 @@ func newChainEntry(m Member) (*chainEntry, error) {
 	}
 
 	writesDeadLetters := func() bool { return traits.WritesDeadLetters }
+	runsLast := writesDeadLetters
 	if plugin, ok := m.Policy.(chainhook.DeadLetterWriter); ok {
 		writesDeadLetters = plugin.WritesDeadLetters
+		runsLast = plugin.MayWriteDeadLetters
 	}
 
 	rules, _ := m.Policy.(ruleSet)
@@ -72,6 +75,7 @@ func newChainEntry(m Member) (*chainEntry, error) {
 		onFailure:         m.OnFailure,
 		failOpen:          m.FailOpen,
 		writesDeadLetters: writesDeadLetters,
+		runsLast:          runsLast,
 		timeout:           cmp.Or(m.Timeout, traits.Budget, DefaultBudget),
 		rules:             rules,
 		dryRun:            m.DryRun,

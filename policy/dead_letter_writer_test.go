@@ -63,7 +63,8 @@ type latePlugin struct {
 	hasDeclared *atomic.Bool
 }
 
-func (p latePlugin) WritesDeadLetters() bool { return p.hasDeclared.Load() }
+func (p latePlugin) WritesDeadLetters() bool   { return p.hasDeclared.Load() }
+func (p latePlugin) MayWriteDeadLetters() bool { return p.hasDeclared.Load() }
 
 func TestLateDeclarationOfAWriter(t *testing.T) {
 	plugin := latePlugin{fake: failingWriter(), hasDeclared: new(atomic.Bool)}

@@ -36,13 +36,16 @@ func init() {
 type interested struct {
 	Wants      sdk.Interests
 	WaitsWhile string // it does not start while this file exists
+	IsWriter   bool
 
 	mu    sync.Mutex
 	calls []string
 }
 
-func (*interested) Name() string                { return "interested" }
-func (*interested) Traits() policy.Traits       { return policy.Traits{Budget: testkit.Patience} }
+func (*interested) Name() string { return "interested" }
+func (p *interested) Traits() policy.Traits {
+	return policy.Traits{Budget: testkit.Patience, WritesDeadLetters: p.IsWriter}
+}
 func (p *interested) Interests() sdk.Interests  { return p.Wants }
 func (p *interested) Observe(o *policy.Outcome) { p.add("outcome %v", o.Request.DeliveryLimit) }
 func (p *interested) Dropped(n uint64)          { p.add("dropped %d", n) }

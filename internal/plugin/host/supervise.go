@@ -78,7 +78,9 @@ func (p *Plugin) superviseProcess(retryFirstStart bool) {
 func (p *Plugin) setActiveSession(s *session) {
 	p.log.Info().Str("pid", s.process.ID()).Str("program", replaceControlChars(s.capabilities.name)).Msg("plugin runs")
 	declared := s.capabilities // a copy does not keep the session in memory
-	p.capabilities.Store(&declared)
+	if p.capabilities.Swap(&declared) == &assumedCapabilities {
+		close(p.hasRun)
+	}
 	p.outcomes.refusing.Store(false)
 	p.outcomes.leases.declared.Store(&declared)
 	p.outcomes.countDroppedLeases()

@@ -93,7 +93,10 @@ def check_traits(policy: object) -> None:
 
 def wants(policy: object, request: pb.Request) -> bool:
     """Reports whether a request has a type that the policy decides. An older ackproxy sends every request."""
-    types = traits_of(policy).ack_types
+    traits = traits_of(policy)
+    types = list(traits.ack_types)
+    if types and traits.writes_dead_letters:  # ackproxy adds Releases at the delivery limit
+        types.append(pb.ACKNOWLEDGE_TYPE_RELEASE)
     return not types or any(acked.type in types for partition in request.partitions for acked in partition.ranges)
 
 

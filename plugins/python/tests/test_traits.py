@@ -2,7 +2,8 @@
 
 from unittest import TestCase
 
-from ackproxy_plugin import ACCEPT, REJECT, Traits, pb
+from ackproxy_plugin import ACCEPT, REJECT, RELEASE, Traits, pb
+from ackproxy_plugin._policy import wants
 from ackproxy_plugin._service import PolicyService
 from ackproxy_plugin.sdktest import Record, Request
 
@@ -36,6 +37,12 @@ class TraitsTest(TestCase):
 
     def test_writer_of_dead_letters_says_so(self) -> None:
         self.assertTrue(configure(Recorder(Traits(writes_dead_letters=True)))[1].writes_dead_letters)
+
+    def test_writer_of_dead_letters_gets_releases(self) -> None:
+        request = pb.Request()
+        request.partitions.add().ranges.add(type=RELEASE)
+        for writes in (False, True):
+            self.assertEqual(wants(Recorder(Traits(ack_types=[REJECT], writes_dead_letters=writes)), request), writes)
 
     def test_events_need_no_observe(self) -> None:
         policy = Recorder(Traits(deliveries=True, lapses=True))
