@@ -76,12 +76,13 @@ func suggestRejectRule(f *Finding, proxy *ledger.Stream) {
 	}
 
 	deadLetterNote := "These audit events do not show whether the client's proxy writes dead letters (the " +
-		"dlq policy). Without that policy, the record would get no dead letter."
+		"dlq policy). Without that policy, the record would get no dead letter, and rules add needs --allow-loss."
 	switch {
 	case proxy.DeadLetters:
 		deadLetterNote = "The client's proxy would then write the record to a dead-letter topic."
 	case proxy.NamesPolicies:
-		deadLetterNote = "The client's proxy has no dlq policy for Rejects, so the record would get no dead letter."
+		deadLetterNote = "The client's proxy has no dlq policy for Rejects, so the record would get no dead letter, " +
+			"and rules add needs --allow-loss."
 	}
 
 	effect := "The command below adds a dry-run rule, which changes nothing. "

@@ -36,11 +36,12 @@ const checkTimeout = 15 * time.Second
 type options struct {
 	file, configMap, context, admin string
 
-	from    *cli.From
-	dryRun  bool
-	force   bool
-	timeout time.Duration
-	format  cli.OutputFormat
+	from      *cli.From
+	dryRun    bool
+	force     bool
+	allowLoss bool
+	timeout   time.Duration
+	format    cli.OutputFormat
 }
 
 func addFlags(cmd *cobra.Command) *options {
@@ -172,13 +173,14 @@ func (o *options) checkFlags(cmd *cobra.Command) error {
 		}
 	}
 
+	needsFrom := !given("from") && cmd.Flags().Lookup(allowLossFlag) == nil // rules add also reads settings of groups
 	switch {
 	case given("context") && !given("configmap"):
 		return cli.UsageErrorf("--context is for --configmap, which is missing")
-	case given("config") && !given("from"):
+	case given("config") && needsFrom:
 		return cli.UsageErrorf(
 			"-c has the credentials for --from, which is missing (for the rules file, write --rules FILE)")
-	case cli.UsesKafkaFlags(cmd) && !given("from"):
+	case cli.UsesKafkaFlags(cmd) && needsFrom:
 		return cli.ErrKafkaFlagsNeedFrom
 	case given("timeout") && o.timeout <= 0:
 		return cli.UsageErrorf("--timeout: write a duration such as 5m")

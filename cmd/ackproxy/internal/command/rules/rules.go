@@ -46,6 +46,9 @@ replace a dry run with its name. With type: fetch, these limit the deliveries to
 Do not use fit_lock for bulk work. With Quarkus, set retry-max-wait=1 on the channel before you add
 any of these rules.
 
+A rule with change: reject needs --allow-loss if a proxy writes no dead letters. If the rule's groups
+have the broker's own DLQ, name the brokers instead, with --bootstrap-server or -c.
+
 ` + sharedHelp,
 		Example: `  ackproxy rules add '{name: go-slowly, match: {group: labels, type: fetch}, do: {rate_per_member: 3}}'
   ackproxy rules add --configmap shop/ackproxy-rules '{name: retry, match: {group: billing, type: reject}, do: {change: release, delay: 1s}}'`,
@@ -54,6 +57,7 @@ any of these rules.
 
 	o := addFlags(cmd)
 	o.addForceFlag(cmd)
+	o.addAllowLossFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		var entries []*ruleedit.Entry
 		var names []string
