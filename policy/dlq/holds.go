@@ -10,6 +10,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/internal/wiring/chainhook"
 	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/policy/dlq/internal/notices"
 	"github.com/ackproxy/ackproxy/policy/dlq/internal/outbox"
 	"github.com/ackproxy/ackproxy/policy/dlq/internal/owed"
 	"github.com/ackproxy/ackproxy/policy/dlq/internal/produce"
@@ -73,7 +74,7 @@ func (w *writeJob) holdGroupIfUnplaced() {
 				w.keepUnplaced(p.partition, it)
 				hasProbe = true
 			}
-			w.policy.holdGroup(w.group.Name, it.destination())
+			w.policy.holdGroup(w.group.Name, it.destination(), it.err)
 		}
 	}
 }
@@ -106,7 +107,7 @@ func (p *Policy) isHeld(group string) bool {
 }
 
 // holdGroup holds a group until a topic, or the spool in its place, takes its dead letters again.
-func (p *Policy) holdGroup(group string, topic deadLetterTopic) {
+func (p *Policy) holdGroup(group string, topic deadLetterTopic, cause error) {
 	p.holds.mu.Lock()
 	defer p.holds.mu.Unlock()
 
@@ -115,15 +116,10 @@ func (p *Policy) holdGroup(group string, topic deadLetterTopic) {
 	}
 	p.holds.blocked[group] = append(p.holds.blocked[group], topic)
 
-	holds := map[string]chainhook.Hold{group: p.describeHold(group)}
+	holds := map[string]chainhook.Hold{group: {Cause: topic.topic + ": " + notices.Cause(cause)}}
 	maps.Copy(holds, p.HeldGroups())
 	p.holds.published.Store(&holds)
 	p.reviews.wake()
-}
-
-func (p *Policy) describeHold(group string) chainhook.Hold {
-	// an operator may set earliest during the outage
-	return chainhook.Hold{StartsAtEarliest: p.groups.Current(group).StartsAtEarliest}
 }
 
 // updateHolds holds the groups that fill the table of owed letters. It ends a hold when the group is owed no dead
@@ -133,9 +129,9 @@ func (p *Policy) updateHolds() {
 	defer p.holds.mu.Unlock()
 
 	holds := map[string]chainhook.Hold{}
-	for group := range p.HeldGroups() {
+	for group, hold := range p.HeldGroups() {
 		if p.owed.Owes(group) || slices.ContainsFunc(p.holds.blocked[group], p.isBlocked) {
-			holds[group] = p.describeHold(group)
+			holds[group] = hold
 			continue
 		}
 		delete(p.holds.blocked, group)
@@ -144,7 +140,7 @@ func (p *Policy) updateHolds() {
 
 	for _, group := range p.owed.CrowdingGroups() {
 		if _, isHeld := holds[group]; !isHeld && p.owed.Owes(group) && !p.config.forwardsOnFailure() {
-			holds[group] = p.describeHold(group)
+			holds[group] = chainhook.Hold{Cause: "too many dead letters wait in memory"}
 			p.log.Warn().Str("group", group).
 				Msg("too many dead letters of a group wait in memory, so it gets no records until they are written")
 		}

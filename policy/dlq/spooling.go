@@ -36,7 +36,7 @@ func (w *writeJob) spoolUnproduced(ctx context.Context) {
 // no longer need their memory.
 func (w *writeJob) writeToSpool(ctx context.Context, items []*deadLetterItem) {
 	var letters []outbox.Letter
-	var beyondBridge []*deadLetterItem
+	beyondBridge := map[deadLetterTopic]error{}
 	for _, it := range items {
 		bridgeErr := w.policy.outbox.CheckBridge(&it.record, it.err)
 		switch {
@@ -45,14 +45,14 @@ func (w *writeJob) writeToSpool(ctx context.Context, items []*deadLetterItem) {
 			it.err = bridgeErr
 			continue
 		case it.ifGivenUp != owed.MayComeAgain:
-			beyondBridge = append(beyondBridge, it)
+			beyondBridge[it.destination()] = bridgeErr
 		}
 		letters = append(letters, it.toSpoolLetter())
 	}
 
 	w.policy.outbox.Save(ctx, letters)
-	for _, it := range beyondBridge { // or all last deliveries of the outage would die with the pod
-		w.policy.holdGroup(w.group.Name, it.destination())
+	for topic, cause := range beyondBridge { // or all last deliveries of the outage would die with the pod
+		w.policy.holdGroup(w.group.Name, topic, cause)
 	}
 }
 
