@@ -25,6 +25,7 @@ func TestOlderBrokers(t *testing.T) {
 			matrix(t, c, kinds, []string{client.Explicit, client.ExplicitSync})
 			t.Run("dead letters", func(t *testing.T) { clientsReject(t, c, kinds) })
 			t.Run("rules", func(t *testing.T) { olderLimits(t, c, kafka.AtLeast(v, "4.2.0")) })
+			t.Run("new-group", fetchTrial{cluster: c, kinds: kinds}.newGroup)
 			t.Run("lag", func(t *testing.T) { olderLag(t, c) })
 		})
 	}

@@ -294,3 +294,23 @@ func TestLockExpiryTime(t *testing.T) {
 		t.Errorf("lapse step: got %+v, want a hold of 30 s that ends at second 31", step)
 	}
 }
+
+func TestHiddenDeliveryIsNoGap(t *testing.T) {
+	const hidden = `"kind":"hidden_delivery","hidden":{"group":%q,"topic_id":"EREREREREREREREREREREQ","partition":3,` +
+		`"first":%d,"last":%[2]d,"delivery_count":1}`
+	for _, c := range []struct {
+		group         string
+		offset, count int
+		want          string
+	}{
+		{"g", 7, 2, "acquired: 2 to a"},
+		{"g", 7, 3, "acquired: 3 to a; no delivery 2"},
+		{"g", 6, 2, "acquired: 2 to a; no delivery 1"},
+		{"other", 7, 2, "acquired: 2 to a; no delivery 1"},
+	} {
+		events := new(diary).control(1, fmt.Sprintf(hidden, c.group, c.offset)).got(2, "a", c.count).events(t)
+		if got := short(Build(7, events, Log{})[0]); got != c.want {
+			t.Errorf("%+v: got the story %q", c, got)
+		}
+	}
+}
