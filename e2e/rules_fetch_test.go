@@ -337,13 +337,17 @@ func (r *rulesRig) awaitStartOffsets(group string) {
 			conn, err := attack.Dial(node.Client(), "")
 			noError(r, err)
 			defer conn.Close()
+			ask := func(req kmsg.Request) kmsg.Response {
+				req.SetVersion(1) // Kafka 4.1 has no other
+				resp, err := conn.Ask(req)
+				noError(r, err)
+				return resp
+			}
+
 			m := attack.Member{Group: group, ID: "AAAAAAAAAAAAAAAAAAAAAg"}
-			_, err = conn.Ask(m.Fetch(0))
-			noError(r, err)
+			ask(m.Fetch(0))
 			m.Epoch++
-			answer, err := conn.Ask(m.Acknowledge(older))
-			noError(r, err)
-			resp := answer.(*kmsg.ShareAcknowledgeResponse)
+			resp := ask(m.Acknowledge(older)).(*kmsg.ShareAcknowledgeResponse)
 			return resp.ErrorCode == 0 && resp.Topics[0].Partitions[0].ErrorCode == 0
 		})
 	}
