@@ -2,7 +2,7 @@
 # This command prints the digest: docker buildx imagetools inspect docker.io/library/golang:1.27
 ARG GO_IMAGE=docker.io/library/golang:1.27
 FROM ${GO_IMAGE} AS build
-ARG VERSION=0.16.0
+ARG VERSION=0.17.0
 ARG COMMIT=unknown
 WORKDIR /src
 COPY go.mod go.sum ./
@@ -13,7 +13,7 @@ RUN CGO_ENABLED=0 go build -trimpath -buildvcs=false \
  && mkdir -p /out/state
 
 FROM scratch
-ARG VERSION=0.16.0
+ARG VERSION=0.17.0
 ARG COMMIT=unknown
 LABEL org.opencontainers.image.title="ackproxy" \
       org.opencontainers.image.description="A Kafka proxy for share groups that sees every acknowledgement" \

@@ -82,10 +82,7 @@ func (r *rig) adoptNodes() {
 }
 
 func (r *rig) start(program string, args ...string) *gateway.Gateway {
-	policies := r.policies
-	if !strings.Contains(program, "release-0644c096") { // 0.15.0 creates no topic by default, and refuses this value
-		policies = strings.Replace(policies, "config: {", "config: {create: false, ", 1)
-	}
+	policies := strings.Replace(r.policies, "config: {", "config: {create: false, ", 1)
 	config := write(r.t, filepath.Join(r.dir, "config.yaml"), "policies: "+policies)
 	g, err := gateway.Start(r.ctx, gateway.Options{Program: program, Upstream: r.broker, Brokers: 1, Dir: r.dir, Args: append(args, "-c", config), Env: r.env})
 	check(r.t, err)

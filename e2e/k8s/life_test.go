@@ -55,22 +55,22 @@ func TestLifeOfTheChart(t *testing.T) {
 		restarts++
 		run(t, "", "kubectl --namespace shop patch deployment billing --patch", fmt.Sprintf(`{"spec":{"template":{"metadata":{"annotations":{"restarts":"%d"}}}}}`, restarts))
 	}
-	images("installed", "ackproxy:0.16.0")
+	images("installed", "ackproxy:0.17.0")
 
 	run(t, "", "helm upgrade inject helm/ackproxy-inject --namespace ackproxy --set image.tag=next")
-	images("upgraded, not restarted", "ackproxy:0.16.0")
+	images("upgraded, not restarted", "ackproxy:0.17.0")
 	until(t, "ackproxy:next/", kafka)
 	restart()
 	images("restarted", "ackproxy:next")
 
 	run(t, "", "helm rollback inject 1 --namespace ackproxy")
-	until(t, "ackproxy:0.16.0/", kafka)
+	until(t, "ackproxy:0.17.0/", kafka)
 	restart()
-	images("rolled back", "ackproxy:0.16.0")
+	images("rolled back", "ackproxy:0.17.0")
 
 	run(t, "", "helm uninstall inject --namespace ackproxy")
 	until(t, "/", "")
-	images("uninstalled", "ackproxy:0.16.0")
+	images("uninstalled", "ackproxy:0.17.0")
 	restart()
 	images("uninstalled and restarted")
 }

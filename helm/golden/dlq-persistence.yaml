@@ -10,8 +10,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.16.0
-    helm.sh/chart: ackproxy-0.16.0
+    app.kubernetes.io/version: 0.17.0
+    helm.sh/chart: ackproxy-0.17.0
 automountServiceAccountToken: false
 ---
 # Source: ackproxy/templates/configmap.yaml
@@ -25,8 +25,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.16.0
-    helm.sh/chart: ackproxy-0.16.0
+    app.kubernetes.io/version: 0.17.0
+    helm.sh/chart: ackproxy-0.17.0
 data:
   config.yaml: |
     admin:
@@ -76,8 +76,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.16.0
-    helm.sh/chart: ackproxy-0.16.0
+    app.kubernetes.io/version: 0.17.0
+    helm.sh/chart: ackproxy-0.17.0
   annotations:
     helm.sh/resource-policy: keep
 spec:
@@ -98,8 +98,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.16.0
-    helm.sh/chart: ackproxy-0.16.0
+    app.kubernetes.io/version: 0.17.0
+    helm.sh/chart: ackproxy-0.17.0
 spec:
   type: ClusterIP
   selector:
@@ -125,8 +125,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.16.0
-    helm.sh/chart: ackproxy-0.16.0
+    app.kubernetes.io/version: 0.17.0
+    helm.sh/chart: ackproxy-0.17.0
 spec:
   replicas: 1
   selector:
@@ -139,14 +139,14 @@ spec:
   template:
     metadata:
       annotations:
-        checksum/config: fd0e9f89e512a4aea8990cf4393e622fb7750f8c02b980eb95a789290adcfeae
+        checksum/config: 5499c8d76cd6cb809982ee84259d728f77e1ac7ec936ad7bf83ebf9a7a322ee5
       labels:
         app.kubernetes.io/component: gateway
         app.kubernetes.io/instance: edge
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/name: ackproxy
-        app.kubernetes.io/version: 0.16.0
-        helm.sh/chart: ackproxy-0.16.0
+        app.kubernetes.io/version: 0.17.0
+        helm.sh/chart: ackproxy-0.17.0
     spec:
       serviceAccountName: edge-ackproxy
       automountServiceAccountToken: false
@@ -163,7 +163,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: ackproxy
-          image: ghcr.io/ackproxy/ackproxy:0.16.0
+          image: ghcr.io/ackproxy/ackproxy:0.17.0
           imagePullPolicy: IfNotPresent
           args:
             - run

@@ -10,8 +10,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.16.0
-    helm.sh/chart: ackproxy-0.16.0
+    app.kubernetes.io/version: 0.17.0
+    helm.sh/chart: ackproxy-0.17.0
 automountServiceAccountToken: false
 ---
 # Source: ackproxy/templates/configmap.yaml
@@ -25,8 +25,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.16.0
-    helm.sh/chart: ackproxy-0.16.0
+    app.kubernetes.io/version: 0.17.0
+    helm.sh/chart: ackproxy-0.17.0
 data:
   config.yaml: |
     admin:
@@ -109,8 +109,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.16.0
-    helm.sh/chart: ackproxy-0.16.0
+    app.kubernetes.io/version: 0.17.0
+    helm.sh/chart: ackproxy-0.17.0
 spec:
   type: ClusterIP
   selector:
@@ -136,8 +136,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.16.0
-    helm.sh/chart: ackproxy-0.16.0
+    app.kubernetes.io/version: 0.17.0
+    helm.sh/chart: ackproxy-0.17.0
 spec:
   replicas: 1
   selector:
@@ -153,14 +153,14 @@ spec:
   template:
     metadata:
       annotations:
-        checksum/config: ae1e53f8f9204a1a7a9a7cb6664d2b26ab8ef0b23572c8658ba14107d759cf4a
+        checksum/config: 8734afad0428fd6a9be67b79e4bd9784e9d9ccd373e4b5bd0c1eb34a60cb24a4
       labels:
         app.kubernetes.io/component: gateway
         app.kubernetes.io/instance: edge
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/name: ackproxy
-        app.kubernetes.io/version: 0.16.0
-        helm.sh/chart: ackproxy-0.16.0
+        app.kubernetes.io/version: 0.17.0
+        helm.sh/chart: ackproxy-0.17.0
     spec:
       serviceAccountName: edge-ackproxy
       automountServiceAccountToken: false
@@ -177,7 +177,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: ackproxy
-          image: ghcr.io/ackproxy/ackproxy:0.16.0
+          image: ghcr.io/ackproxy/ackproxy:0.17.0
           imagePullPolicy: IfNotPresent
           args:
             - run

@@ -10,8 +10,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.16.0
-    helm.sh/chart: ackproxy-0.16.0
+    app.kubernetes.io/version: 0.17.0
+    helm.sh/chart: ackproxy-0.17.0
 spec:
   podSelector:
     matchLabels:
@@ -37,8 +37,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.16.0
-    helm.sh/chart: ackproxy-0.16.0
+    app.kubernetes.io/version: 0.17.0
+    helm.sh/chart: ackproxy-0.17.0
 automountServiceAccountToken: false
 ---
 # Source: ackproxy/templates/configmap.yaml
@@ -52,8 +52,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.16.0
-    helm.sh/chart: ackproxy-0.16.0
+    app.kubernetes.io/version: 0.17.0
+    helm.sh/chart: ackproxy-0.17.0
 data:
   config.yaml: |
     admin:
@@ -114,8 +114,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.16.0
-    helm.sh/chart: ackproxy-0.16.0
+    app.kubernetes.io/version: 0.17.0
+    helm.sh/chart: ackproxy-0.17.0
 spec:
   type: ClusterIP
   selector:
@@ -147,8 +147,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.16.0
-    helm.sh/chart: ackproxy-0.16.0
+    app.kubernetes.io/version: 0.17.0
+    helm.sh/chart: ackproxy-0.17.0
 spec:
   replicas: 1
   selector:
@@ -164,14 +164,14 @@ spec:
   template:
     metadata:
       annotations:
-        checksum/config: c255e77ef5e0a28e80f593bbcd1e5e47f91dd6c404f1464c301bc41d076a7fcb
+        checksum/config: f34a25b97f024d36af73b9ea3efbaeb9795fa46d211fb531bca0c2eb1a9bec1d
       labels:
         app.kubernetes.io/component: gateway
         app.kubernetes.io/instance: edge
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/name: ackproxy
-        app.kubernetes.io/version: 0.16.0
-        helm.sh/chart: ackproxy-0.16.0
+        app.kubernetes.io/version: 0.17.0
+        helm.sh/chart: ackproxy-0.17.0
     spec:
       serviceAccountName: edge-ackproxy
       automountServiceAccountToken: false
@@ -188,7 +188,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: ackproxy
-          image: ghcr.io/ackproxy/ackproxy:0.16.0
+          image: ghcr.io/ackproxy/ackproxy:0.17.0
           imagePullPolicy: IfNotPresent
           args:
             - run
@@ -268,8 +268,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.16.0
-    helm.sh/chart: ackproxy-0.16.0
+    app.kubernetes.io/version: 0.17.0
+    helm.sh/chart: ackproxy-0.17.0
 spec:
   secretName: edge-ackproxy-tls
   ipAddresses: ["192.0.2.1"]

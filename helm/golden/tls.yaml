@@ -10,8 +10,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.16.0
-    helm.sh/chart: ackproxy-0.16.0
+    app.kubernetes.io/version: 0.17.0
+    helm.sh/chart: ackproxy-0.17.0
 automountServiceAccountToken: false
 ---
 # Source: ackproxy/templates/configmap.yaml
@@ -25,8 +25,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.16.0
-    helm.sh/chart: ackproxy-0.16.0
+    app.kubernetes.io/version: 0.17.0
+    helm.sh/chart: ackproxy-0.17.0
 data:
   config.yaml: |
     admin:
@@ -83,8 +83,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.16.0
-    helm.sh/chart: ackproxy-0.16.0
+    app.kubernetes.io/version: 0.17.0
+    helm.sh/chart: ackproxy-0.17.0
 spec:
   type: ClusterIP
   selector:
@@ -113,8 +113,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.16.0
-    helm.sh/chart: ackproxy-0.16.0
+    app.kubernetes.io/version: 0.17.0
+    helm.sh/chart: ackproxy-0.17.0
 spec:
   replicas: 1
   selector:
@@ -130,14 +130,14 @@ spec:
   template:
     metadata:
       annotations:
-        checksum/config: 39a91e945ff895bc97322498f96a59fb6b75ff0a72fc2061edb53e3a702362e8
+        checksum/config: 82ab110772f3217d89ce641daf8a7d6623e4ca9087eb4918b93972da0f93e2f9
       labels:
         app.kubernetes.io/component: gateway
         app.kubernetes.io/instance: edge
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/name: ackproxy
-        app.kubernetes.io/version: 0.16.0
-        helm.sh/chart: ackproxy-0.16.0
+        app.kubernetes.io/version: 0.17.0
+        helm.sh/chart: ackproxy-0.17.0
     spec:
       serviceAccountName: edge-ackproxy
       automountServiceAccountToken: false
@@ -154,7 +154,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: ackproxy
-          image: ghcr.io/ackproxy/ackproxy:0.16.0
+          image: ghcr.io/ackproxy/ackproxy:0.17.0
           imagePullPolicy: IfNotPresent
           args:
             - run

@@ -119,7 +119,7 @@ func images(t *testing.T, dir string) {
 		{"localhost/pause:1", "./app", "pause"},
 		{"registry.example.com/broker:1", "./app", "broker"},
 		{"registry.example.com/client:1", "../../clients/kgo", ""},
-		{"registry.example.com/ackproxy:0.16.0", root + "/cmd/ackproxy", ""},
+		{"registry.example.com/ackproxy:0.17.0", root + "/cmd/ackproxy", ""},
 		{"registry.example.com/ackproxy:previous", root + "/cmd/ackproxy", ""}, // for an upgrade
 	} {
 		program := filepath.Join(dir, filepath.Base(image.source))
@@ -128,7 +128,7 @@ func images(t *testing.T, dir string) {
 		run(t, "", "python3", append(append([]string{"image.py", image.name, filepath.Join(dir, filepath.Base(image.name)+".tar"), inside},
 			strings.Fields(image.entry)...), "--", program+"="+inside)...)
 	}
-	if size := len(run(t, "", "gzip", "-1", "-c", filepath.Join(dir, "ackproxy:0.16.0.tar"))); size > 30e6 {
+	if size := len(run(t, "", "gzip", "-1", "-c", filepath.Join(dir, "ackproxy:0.17.0.tar"))); size > 30e6 {
 		t.Errorf("the download of the image has to stay below 30 MB: %d bytes", size)
 	}
 }

@@ -273,7 +273,7 @@ func (o *onCall) upgrade(t *testing.T) {
 	wantSidecars(t, o.dir, "ackproxy ackproxy")
 	images := script(t, o.dir, `kubectl get deployment ackproxy-live -n ackproxy -o 'jsonpath={..containers[0].image} '
 		kubectl get pods -l app=billing -o 'jsonpath={.items[*].spec.initContainers[0].image}'`)
-	if strings.Count(images, "ackproxy:0.16.0") != 3 {
+	if strings.Count(images, "ackproxy:0.17.0") != 3 {
 		t.Errorf("the page and the sidecars have %s, want the new image three times", images)
 	}
 	t.Log("\n" + o.awaitStatus(t, `(?m)(^billing-\S+  .* running .*\n){2}(^billing-\S+  .* stopped .* none\n){2}`))

@@ -28,7 +28,7 @@ func TestPlayground(t *testing.T) {
 	check(t, os.WriteFile(dir+"/enter", []byte(enter), 0o700))
 	fmt.Printf(`The cluster is ready. For a shell with kubectl, helm (4), helm3, ackproxy and ca.crt, run: %s/enter [COMMAND…]
 Pods reach Kafka at kafka.example.com:9093 with TLS. Pods and that shell reach it at %s:9092 without.
-The images are registry.example.com/ackproxy:0.16.0, registry.example.com/client:1 (e2e/clients/kgo) and localhost/pause:1.
+The images are registry.example.com/ackproxy:0.17.0, registry.example.com/client:1 (e2e/clients/kgo) and localhost/pause:1.
 Give billing work with: kubectl run shop --image registry.example.com/client:1 -- -bootstrap %s:9092 -topic orders -mode produce -interval 1s
 Stop it with Ctrl-C, or: kill %d
 `, dir, nodeIP, nodeIP, os.Getpid())

@@ -99,7 +99,7 @@ func TestPauseInPods(t *testing.T) {
 	script(t, dir, recipe)
 	script(t, dir, `kubectl get deployment billing -o json |
 		jq '.spec.template.metadata.annotations = {"ackproxy.io/rules": "configmap/ackproxy-rules", "ackproxy.io/ca": "configmap/billing-ca"}' |
-		jq 'del(.metadata.resourceVersion)' | ackproxy inject -f - --image registry.example.com/ackproxy:0.16.0 | kubectl replace -f -`)
+		jq 'del(.metadata.resourceVersion)' | ackproxy inject -f - --image registry.example.com/ackproxy:0.17.0 | kubectl replace -f -`)
 	wantSidecars(t, dir, "ackproxy ackproxy")
 	count := func(text string) int {
 		return strings.Count(withoutEnvelopes(run(t, "", "kubectl", "logs", "-l", "app=billing", "-c", "ackproxy", "--tail=-1")), text)

@@ -12,8 +12,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.16.0
-    helm.sh/chart: ackproxy-inject-0.16.0
+    app.kubernetes.io/version: 0.17.0
+    helm.sh/chart: ackproxy-inject-0.17.0
 spec:
   failurePolicy: Fail
   reinvocationPolicy: Never
@@ -31,7 +31,7 @@ spec:
         {
           "args": dyn(["run", "-c", "/etc/ackproxy/config.yaml"]),
           "env": dyn([{"name": dyn("ACKPROXY_ADMIN_LISTEN"), "value": dyn(":9464")}, {"name": dyn("ACKPROXY_AUDIT_DEFAULT_FORMAT"), "value": dyn("envelope")}, {"name": dyn("ACKPROXY_DRAIN_TIMEOUT"), "value": dyn("5s")}, {"name": dyn("ACKPROXY_LISTEN_BOOTSTRAP"), "value": dyn("127.0.0.1:19092")}, {"name": dyn("ACKPROXY_STATE_DIR"), "value": dyn("/var/lib/ackproxy")}, {"name": dyn("ACKPROXY_STATE_EPHEMERAL"), "value": dyn("true")}]),
-          "image": dyn("ghcr.io/ackproxy/ackproxy:0.16.0"),
+          "image": dyn("ghcr.io/ackproxy/ackproxy:0.17.0"),
           "imagePullPolicy": dyn("IfNotPresent"),
           "livenessProbe": dyn({"failureThreshold": dyn(3), "httpGet": dyn({"path": dyn("/livez"), "port": dyn("ackproxy-admin")}), "periodSeconds": dyn(10)}),
           "name": dyn("ackproxy"),
@@ -413,8 +413,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.16.0
-    helm.sh/chart: ackproxy-inject-0.16.0
+    app.kubernetes.io/version: 0.17.0
+    helm.sh/chart: ackproxy-inject-0.17.0
 spec:
   policyName: ackproxy-inject
   matchResources:
@@ -433,8 +433,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.16.0
-    helm.sh/chart: ackproxy-inject-0.16.0
+    app.kubernetes.io/version: 0.17.0
+    helm.sh/chart: ackproxy-inject-0.17.0
 spec:
   policyName: ackproxy-inject
   matchResources:
@@ -456,8 +456,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.16.0
-    helm.sh/chart: ackproxy-inject-0.16.0
+    app.kubernetes.io/version: 0.17.0
+    helm.sh/chart: ackproxy-inject-0.17.0
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -561,8 +561,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.16.0
-    helm.sh/chart: ackproxy-inject-0.16.0
+    app.kubernetes.io/version: 0.17.0
+    helm.sh/chart: ackproxy-inject-0.17.0
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -583,8 +583,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.16.0
-    helm.sh/chart: ackproxy-inject-0.16.0
+    app.kubernetes.io/version: 0.17.0
+    helm.sh/chart: ackproxy-inject-0.17.0
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -607,8 +607,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.16.0
-    helm.sh/chart: ackproxy-inject-0.16.0
+    app.kubernetes.io/version: 0.17.0
+    helm.sh/chart: ackproxy-inject-0.17.0
 spec:
   policyName: ackproxy-check
   validationActions:
@@ -629,8 +629,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.16.0
-    helm.sh/chart: ackproxy-inject-0.16.0
+    app.kubernetes.io/version: 0.17.0
+    helm.sh/chart: ackproxy-inject-0.17.0
 spec:
   policyName: ackproxy-check
   validationActions:
@@ -653,8 +653,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.16.0
-    helm.sh/chart: ackproxy-inject-0.16.0
+    app.kubernetes.io/version: 0.17.0
+    helm.sh/chart: ackproxy-inject-0.17.0
 spec:
   policyName: ackproxy-warn
   validationActions:
@@ -675,8 +675,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.16.0
-    helm.sh/chart: ackproxy-inject-0.16.0
+    app.kubernetes.io/version: 0.17.0
+    helm.sh/chart: ackproxy-inject-0.17.0
 spec:
   policyName: ackproxy-warn
   validationActions:
@@ -699,8 +699,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.16.0
-    helm.sh/chart: ackproxy-inject-0.16.0
+    app.kubernetes.io/version: 0.17.0
+    helm.sh/chart: ackproxy-inject-0.17.0
 spec:
   policyName: ackproxy-label
   validationActions: [Warn]

@@ -9,8 +9,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.16.0
-    helm.sh/chart: ackproxy-inject-0.16.0
+    app.kubernetes.io/version: 0.17.0
+    helm.sh/chart: ackproxy-inject-0.17.0
     team: kafka
 spec:
   selector:
@@ -30,8 +30,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.16.0
-    helm.sh/chart: ackproxy-inject-0.16.0
+    app.kubernetes.io/version: 0.17.0
+    helm.sh/chart: ackproxy-inject-0.17.0
     team: kafka
 spec:
   replicas: 1
@@ -118,8 +118,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.16.0
-    helm.sh/chart: ackproxy-inject-0.16.0
+    app.kubernetes.io/version: 0.17.0
+    helm.sh/chart: ackproxy-inject-0.17.0
     team: kafka
 spec:
   failurePolicy: Fail
@@ -521,8 +521,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.16.0
-    helm.sh/chart: ackproxy-inject-0.16.0
+    app.kubernetes.io/version: 0.17.0
+    helm.sh/chart: ackproxy-inject-0.17.0
     team: kafka
 spec:
   policyName: ackproxy-inject
@@ -542,8 +542,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.16.0
-    helm.sh/chart: ackproxy-inject-0.16.0
+    app.kubernetes.io/version: 0.17.0
+    helm.sh/chart: ackproxy-inject-0.17.0
     team: kafka
 spec:
   policyName: ackproxy-inject
@@ -566,8 +566,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.16.0
-    helm.sh/chart: ackproxy-inject-0.16.0
+    app.kubernetes.io/version: 0.17.0
+    helm.sh/chart: ackproxy-inject-0.17.0
     team: kafka
 spec:
   failurePolicy: Fail
@@ -672,8 +672,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.16.0
-    helm.sh/chart: ackproxy-inject-0.16.0
+    app.kubernetes.io/version: 0.17.0
+    helm.sh/chart: ackproxy-inject-0.17.0
     team: kafka
 spec:
   failurePolicy: Ignore
@@ -695,8 +695,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.16.0
-    helm.sh/chart: ackproxy-inject-0.16.0
+    app.kubernetes.io/version: 0.17.0
+    helm.sh/chart: ackproxy-inject-0.17.0
     team: kafka
 spec:
   failurePolicy: Ignore
@@ -720,8 +720,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.16.0
-    helm.sh/chart: ackproxy-inject-0.16.0
+    app.kubernetes.io/version: 0.17.0
+    helm.sh/chart: ackproxy-inject-0.17.0
     team: kafka
 spec:
   policyName: ackproxy-check
@@ -743,8 +743,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.16.0
-    helm.sh/chart: ackproxy-inject-0.16.0
+    app.kubernetes.io/version: 0.17.0
+    helm.sh/chart: ackproxy-inject-0.17.0
     team: kafka
 spec:
   policyName: ackproxy-check
@@ -768,8 +768,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.16.0
-    helm.sh/chart: ackproxy-inject-0.16.0
+    app.kubernetes.io/version: 0.17.0
+    helm.sh/chart: ackproxy-inject-0.17.0
     team: kafka
 spec:
   policyName: ackproxy-warn
@@ -791,8 +791,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.16.0
-    helm.sh/chart: ackproxy-inject-0.16.0
+    app.kubernetes.io/version: 0.17.0
+    helm.sh/chart: ackproxy-inject-0.17.0
     team: kafka
 spec:
   policyName: ackproxy-warn
@@ -816,8 +816,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.16.0
-    helm.sh/chart: ackproxy-inject-0.16.0
+    app.kubernetes.io/version: 0.17.0
+    helm.sh/chart: ackproxy-inject-0.17.0
     team: kafka
 spec:
   policyName: ackproxy-label
@@ -838,8 +838,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.16.0
-    helm.sh/chart: ackproxy-inject-0.16.0
+    app.kubernetes.io/version: 0.17.0
+    helm.sh/chart: ackproxy-inject-0.17.0
     team: kafka
   annotations:
     helm.sh/hook: pre-install,pre-upgrade

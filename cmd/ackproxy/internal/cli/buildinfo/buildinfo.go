@@ -10,7 +10,7 @@ import (
 
 // Release is the version of ackproxy. The Makefile reads it from this line, and "make docs" writes it into the charts,
 // the packages and the manual.
-const Release = "0.16.0"
+const Release = "0.17.0"
 
 // KafkaSchema is the Kafka release whose message schemas are read.
 const KafkaSchema = "4.4"
