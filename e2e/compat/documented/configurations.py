@@ -52,7 +52,8 @@ def examples_in(name: str) -> list[tuple[str, str]]:
     examples = []
     for block in blocks(name, "yaml"):
         if block.startswith(" "):
-            examples.append(("-c", "policies:\n  - name: dlq\n    builtin: dlq\n    config:\n" + block))
+            settings = block.removeprefix("    config:\n")
+            examples.append(("-c", "policies:\n  - name: dlq\n    builtin: dlq\n    config:\n" + settings))
         elif re.match("(listen|upstream|kafka_client|policies|audit):", block) and "deadLetters" not in block:
             examples.append(("-c", block))
         elif block.startswith("rules:") and "chaos" not in name:
