@@ -40,7 +40,7 @@ type DeliveryLimits struct {
 	Default int            // assumed for other groups; DefaultDeliveryLimit if 0
 
 	mu            sync.RWMutex
-	maxSeenCounts map[string]int // delivery counts above the configured or assumed limit
+	maxSeenCounts map[string]int // by group: the highest delivery count, if it is above MinDeliveryLimit
 }
 
 // Of returns the limit of a group.
@@ -55,19 +55,21 @@ func (l *DeliveryLimits) Of(group string) DeliveryLimit {
 
 // Fallback returns the limit of a group for which no broker has given one.
 func (l *DeliveryLimits) Fallback(group string) DeliveryLimit {
-	l.mu.RLock()
-	defer l.mu.RUnlock()
-	return l.fallbackLocked(group)
+	limit := DeliveryLimit{Count: cmp.Or(l.Default, DefaultDeliveryLimit), Source: LimitAssumed}
+	if count, ok := l.Groups[group]; ok {
+		limit = DeliveryLimit{Count: count, Source: LimitConfigured}
+	}
+	if highest := l.HighestCount(group); highest > limit.Count {
+		return DeliveryLimit{Count: highest, Source: LimitAssumed}
+	}
+	return limit
 }
 
-func (l *DeliveryLimits) fallbackLocked(group string) DeliveryLimit {
-	if count, ok := l.maxSeenCounts[group]; ok {
-		return DeliveryLimit{Count: count, Source: LimitAssumed}
-	}
-	if limit, ok := l.Groups[group]; ok {
-		return DeliveryLimit{Count: limit, Source: LimitConfigured}
-	}
-	return DeliveryLimit{Count: cmp.Or(l.Default, DefaultDeliveryLimit), Source: LimitAssumed}
+// HighestCount returns the highest delivery count that a group has had, or 0 if none was above MinDeliveryLimit.
+func (l *DeliveryLimits) HighestCount(group string) int {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	return l.maxSeenCounts[group]
 }
 
 // Delivered learns from a delivery: the group's limit is at least as high as its delivery counts.
@@ -84,7 +86,7 @@ func (l *DeliveryLimits) Delivered(d *Delivery) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
-	if count <= l.fallbackLocked(d.Group).Count {
+	if count <= l.maxSeenCounts[d.Group] {
 		return
 	}
 	if l.maxSeenCounts == nil || len(l.maxSeenCounts) >= maxLimitGroups { // groups that still exist are learned again

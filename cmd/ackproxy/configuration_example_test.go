@@ -42,9 +42,9 @@ var exampleLists = map[string]string{
   # - {type: kafka, topic: ackproxy.audit}`,
 }
 
-// followMemoryLimit has the settings that stand in comments, because they follow a memory limit only if they are not
-// set.
-var followMemoryLimit = []string{"protocol.max_buffered", "protocol.keep_records"}
+// commentedSettings stand in comments. The first two follow a memory limit only if they are not set, and a written
+// delivery limit would look like knowledge.
+var commentedSettings = []string{"protocol.max_buffered", "protocol.keep_records", "audit.delivery_limit"}
 
 // optionalSections has examples of the sections that stand in comments, because even an empty one has an effect.
 var optionalSections = map[string]string{
@@ -88,7 +88,7 @@ func TestExamplePage(t *testing.T) {
 
 		indent := strings.Repeat("  ", depth)
 		b.WriteString(yamlComment(indent, exampleHelp(k)))
-		if slices.Contains(followMemoryLimit, k.Name) || optionalSections[k.Name] != "" {
+		if slices.Contains(commentedSettings, k.Name) || optionalSections[k.Name] != "" {
 			indent += "# "
 		}
 		fmt.Fprintf(&b, "%s%s:%s\n", indent, path[depth], exampleValue(k))

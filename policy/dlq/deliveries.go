@@ -35,9 +35,6 @@ const maxCachedMarkers = 10_000
 // Delivered starts to read the settings of the group, so that its delivery limit is known when a last delivery
 // lapses. It returns at once.
 func (p *Policy) Delivered(d *policy.Delivery) {
-	if p.deps.Limits != nil {
-		p.deps.Limits.Delivered(d)
-	}
 	p.groups.Prefetch(d.Group)
 	p.inspectTopicFor(d)
 	if !slices.ContainsFunc(d.Acquired, isRedelivery) {
@@ -47,17 +44,8 @@ func (p *Policy) Delivered(d *policy.Delivery) {
 	for _, offset := range d.Markers {
 		p.markers.Add(txnMarker{topic: d.TopicID, partition: d.Partition, offset: offset}, struct{}{})
 	}
-	p.learnDeliveryCounts(d.Group, d.Acquired)
+	p.groups.Learn(d)
 	p.trackRedelivery(d)
-}
-
-// learnDeliveryCounts takes deliveries that a broker has made as proof that the group's limit is at least that high.
-func (p *Policy) learnDeliveryCounts(group string, deliveries []policy.Acquisition) {
-	var highest int16
-	for i := range deliveries {
-		highest = max(highest, deliveries[i].DeliveryCount)
-	}
-	p.groups.LearnDeliveryCount(group, highest)
 }
 
 // trackRedelivery keeps a delivery that may be the last. Any delivery proves that the one before was not.
@@ -126,7 +114,7 @@ func (p *Policy) Lapsed(l *policy.Lapse) {
 		ifGivenUp = owed.CountAfterLateAck
 	}
 
-	p.learnDeliveryCounts(l.Group, l.Acquired)
+	p.groups.Learn(&l.Delivery)
 	group := p.groups.Current(l.Group)
 	for _, a := range l.Acquired {
 		lapsed := p.newDeliveryEntry(&l.Delivery, &a)

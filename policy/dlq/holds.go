@@ -14,7 +14,6 @@ import (
 	"github.com/ackproxy/ackproxy/policy/dlq/internal/outbox"
 	"github.com/ackproxy/ackproxy/policy/dlq/internal/owed"
 	"github.com/ackproxy/ackproxy/policy/dlq/internal/produce"
-	"github.com/ackproxy/ackproxy/policy/dlq/letter"
 )
 
 // If a group's dead letters have no place, or fill the table of owed letters, the policy holds the group: the proxy
@@ -43,7 +42,9 @@ func (p *Policy) HeldGroups() map[string]chainhook.Hold {
 func (c *Config) forwardsOnFailure() bool { return slices.Contains(c.OnFailure, Forward) }
 
 // isHopeless reports whether another attempt to write the dead letter of an item would fail like this one.
-func (it *deadLetterItem) isHopeless() bool { return it.skipSpool || produce.Refused(it.err) }
+func (it *deadLetterItem) isHopeless() bool {
+	return it.skipSpool || produce.Refused(it.err) || errors.Is(it.err, outbox.ErrUnsureOverflow)
+}
 
 // lacksPlace reports whether an item has no dead letter for a reason that ends when its topic or the spool works again.
 func (p *Policy) lacksPlace(it *deadLetterItem) bool {
@@ -153,5 +154,5 @@ func (p *Policy) updateHolds() {
 }
 
 func (p *Policy) isBlocked(topic deadLetterTopic) bool {
-	return !p.outbox.HasPlaceForBatch(&letter.Record{Cluster: topic.cluster, Topic: topic.topic})
+	return !p.outbox.HasPlaceForBatch(topic.record())
 }

@@ -224,12 +224,14 @@ func TestWhatCancelsADeadLetter(t *testing.T) {
 
 			var got history.Kind
 			for _, c := range r.policy.cancellations.waiting {
-				got = c.entry.Kind
+				got = c.kind
 			}
 
 			want := map[string]history.Kind{
 				"cancels":              history.Accepted,
 				"in a later partition": history.Accepted,
+				"refused":              history.AcceptedLate,
+				"no answer":            history.AcceptedLate,
 				"after the lock":       history.AcceptedLate,
 				"late and refused":     history.AcceptedLate,
 				"already settled":      history.AcceptedLate,
@@ -259,7 +261,7 @@ func TestAcceptOfTheSameDeliveryCancelsItsLetter(t *testing.T) {
 	o.Request.Held = []policy.Held{{TopicID: r.topic, Partition: 1, Acquired: q.Partitions[0].Acquired}}
 	r.policy.Observe(o)
 	r.policy.Observe(o)
-	if got := r.policy.cancellations.waiting; len(got) != 1 || got[0].entry.Kind != history.Accepted {
+	if got := r.policy.cancellations.waiting; len(got) != 1 || got[0].kind != history.Accepted {
 		t.Errorf("the history gets %+v, want one entry of the kind %q", got, history.Accepted)
 	}
 }

@@ -136,21 +136,20 @@ func TestCheckPermissions(t *testing.T) {
 		}
 	}
 
-	const noHistory = "; cluster: this user does not write the history, which is optional, so a redrive also replays records that were accepted later"
 	const noConfigs = "topic: dlq.a, dlq.b, dlq.orders: cleanup.policy and size not checked, because the settings cannot be read (allow DescribeConfigs)"
 	for _, c := range []struct{ writer, source, wrong, notes string }{
 		{"root", "root", "",
 			"topic: dlq.orders: max.message.bytes=1048588 is too small for the largest records of orders with their headers (set it to 1114124)"},
-		{"writer", "half", "", "source: there is no permission to read dlq.b, dlq.orders; " + noConfigs + noHistory},
-		{"half", "root", "topic: dlq.b, dlq.orders: there is no permission to write", noConfigs + noHistory},
+		{"writer", "half", "", "source: there is no permission to read dlq.b, dlq.orders; " + noConfigs},
+		{"half", "root", "topic: dlq.b, dlq.orders: there is no permission to write", noConfigs},
 		{"blind", "blind", "cluster: " + kafkaclient.ExplainProduce(kerr.ClusterAuthorizationFailed).Error(),
 			"source: read permission not checked, because there is no topic yet, or the user cannot see any; " +
 				"topic: dlq.{topic}: write permission not checked, because no such topic exists yet, or the user cannot see it, " +
-				"and ackproxy does not create it, because create is off" + noHistory},
+				"and ackproxy does not create it, because create is off"},
 		{"writer", "looker", "source: the brokers' settings cannot be read: CLUSTER_AUTHORIZATION_FAILED; " +
 			"the delivery limit is then unknown, and last delivery attempts get uncertain dead letters (allow DescribeConfigs on the cluster); " +
 			"source: there is no permission to read any topic (allow READ on the topics of the share groups)",
-			noConfigs + noHistory},
+			noConfigs},
 	} {
 		wrong, notes := checked(t, map[string]any{"cluster": as(c.writer), "source": as(c.source), "create": false})
 		if text(wrong) != c.wrong || text(notes) != c.notes {
@@ -180,9 +179,9 @@ func TestCheckPermissions(t *testing.T) {
 			"topic":   c.topic,
 			"create":  map[string]any{},
 		})
-		if text(wrong) != c.wrong || text(notes) != c.notes+noHistory {
+		if text(wrong) != c.wrong || text(notes) != c.notes {
 			t.Errorf("%s, %s: got errors %q and notes %q, want %q and %q",
-				c.writer, c.topic, text(wrong), text(notes), c.wrong, c.notes+noHistory)
+				c.writer, c.topic, text(wrong), text(notes), c.wrong, c.notes)
 		}
 	}
 

@@ -3,6 +3,7 @@ package dlq
 import (
 	"time"
 
+	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/dlq/internal/owed"
 )
 
@@ -47,7 +48,10 @@ func (p *Policy) recoverOwed() {
 func (p *Policy) restoreOwed(run owed.Run) {
 	saved := *run.Value
 	saved.Letter.Time = p.deps.Now()
-	p.groups.LearnDeliveryCount(saved.Letter.Group, saved.Letter.DeliveryCount)
+	p.groups.Learn(&policy.Delivery{
+		Group:    saved.Letter.Group,
+		Acquired: []policy.Acquisition{{DeliveryCount: saved.Letter.DeliveryCount}},
+	})
 	group := p.groups.Current(saved.Letter.Group)
 
 	proxyStartedAt := p.deps.Wiring.ProxyStartedAt
@@ -73,7 +77,7 @@ func (p *Policy) closeOwed() {
 	}
 
 	p.endAllWaits(p.deps.Now().Add(time.Hour)) // no read of a limit follows
-	for _, state := range []owed.State{owed.Due, owed.Unplaced} {
+	for _, state := range []owed.State{owed.Due, owed.Unplaced, owed.Denied} {
 		for _, partition := range p.owed.Partitions(state) {
 			for _, run := range p.owed.Runs(partition, state, p.owed.Len()) {
 				p.countLost(run)

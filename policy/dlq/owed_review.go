@@ -133,7 +133,7 @@ func (r *reviewer) wakeWorkers() {
 	if r.owed.Count(owed.Due) != 0 {
 		r.firstAttempts.wake()
 	}
-	if r.owed.Count(owed.Unplaced) != 0 && time.Since(r.retriedAt) >= unplacedRetryInterval && !r.retries.isBusy() {
+	if r.owed.Count(owed.Unplaced, owed.Denied) != 0 && time.Since(r.retriedAt) >= unplacedRetryInterval && !r.retries.isBusy() {
 		r.retriedAt = time.Now()
 		r.retries.wake()
 	}

@@ -33,17 +33,22 @@ func (p *Policy) writeDueLetters() {
 // retryUnplacedLetters is the work of Policy.retries. It tries the dead letters of each group and source topic, until
 // one still has no place.
 func (p *Policy) retryUnplacedLetters() {
+	p.retryLetters(owed.Unplaced)
+	p.retryLetters(owed.Denied)
+}
+
+func (p *Policy) retryLetters(state owed.State) {
 	type route struct {
 		group string
 		topic codec.UUID
 	}
 
 	isBlocked := map[route]bool{}
-	for _, partition := range p.owed.Partitions(owed.Unplaced) {
+	for _, partition := range p.owed.Partitions(state) {
 		key := route{group: partition.Group, topic: partition.Topic}
 		maxLetters := 1 // most attempts meet the same outage
 		for !isBlocked[key] {
-			attempt := p.writeOwedChunk(partition, owed.Unplaced, maxLetters)
+			attempt := p.writeOwedChunk(partition, state, maxLetters)
 			if attempt.isEmpty {
 				break
 			}
@@ -66,6 +71,7 @@ type owedChunk struct {
 	maxLetters int
 	parts      []owedPart
 	items      []*deadLetterItem
+	denied     int64 // records with the result NoAccess
 }
 
 // owedPart is some offsets of a chunk: one with an item, or any number that get no dead letter.
@@ -196,7 +202,13 @@ func (c *owedChunk) startRun(run owed.Run) {
 }
 
 func (c *owedChunk) startItem(one owed.Run, src *recordSource) {
-	it := &deadLetterItem{offset: one.First, acquiredAt: one.Value.AcquiredAt, ifGivenUp: one.Value.IfGivenUp}
+	it := &deadLetterItem{
+		offset:        one.First,
+		deliveryCount: one.Value.Letter.DeliveryCount,
+		acquiredAt:    one.Value.AcquiredAt,
+		ifGivenUp:     one.Value.IfGivenUp,
+		isUnsure:      one.Value.IsUnsure(),
+	}
 	c.items = append(c.items, it)
 	c.parts = append(c.parts, owedPart{Run: one, item: it})
 	c.buildAndStartProducingItem(c.produceCtx, it, src)
@@ -221,7 +233,7 @@ func appendPart(parts []owedPart, part owedPart) []owedPart {
 
 func (c *owedChunk) isWrittenOrMarker(entry *owed.Entry, offset int64) bool {
 	known := c.policy.written.lookupRange(c.partition, offset, offset)[0].Value
-	isWritten := (entry.MayBeWritten && known.exists) ||
+	isWritten := (entry.MayBeWritten && known.isOfDelivery(entry.Letter.DeliveryCount)) ||
 		known.coversDelivery(entry.Letter.Principal, entry.Letter.DeliveryCount, entry.Letter.Time)
 	return isWritten ||
 		c.policy.markers.Contains(txnMarker{topic: c.partition.Topic, partition: c.partition.Index, offset: offset})
@@ -260,7 +272,7 @@ func (c *owedChunk) recordDeadLetters() {
 		if it := part.item; it != nil {
 			it.freeRecord()
 			part.result = c.judgeItem(it, part.Value)
-			if part.result != owed.NoPlace {
+			if part.result == owed.Done || part.result == owed.GivenUp {
 				reports.appendOrMerge(it)
 			}
 		}
@@ -282,14 +294,23 @@ func (c *owedChunk) judgeItem(it *deadLetterItem, entry *owed.Entry) owed.Result
 	case it.state == statePending && p.tasks.Context().Err() != nil: // closeOwed saves or counts it
 		return owed.NoPlace
 	case it.state == statePending && !it.isHopeless() && !p.config.forwardsOnFailure():
-		p.logUnplaced(&entry.Letter, it.err)
-		return owed.NoPlace
+		if !it.isUnsure || !p.outbox.IsDenied(it.destination().record(), it.err) {
+			p.logUnplaced(&entry.Letter, it.err)
+			return owed.NoPlace
+		}
+		if entry.State == owed.Denied || c.denied < p.owed.RoomForDenied() {
+			c.denied++
+			return owed.NoAccess
+		}
+		it.state = stateForwarded
 	case it.state == statePending:
 		it.state = stateForwarded
 	}
 
 	p.rememberDeadLetter(c.partition, it, entry.Letter.Time)
-	p.metrics.offsetsByState[it.state].Inc()
+	if it.isDurable() || !it.isUnsure { // an unsure record has a counter of its own
+		p.metrics.offsetsByState[it.state].Inc()
+	}
 	if !it.isDurable() {
 		return owed.GivenUp
 	}
@@ -319,7 +340,7 @@ func (c *owedChunk) applyResults() (lacksPlace bool) {
 	for _, part := range results {
 		attempt := owed.Attempted{Entry: part.Value, Result: part.result}
 		switch part.result {
-		case owed.NoPlace:
+		case owed.NoPlace, owed.NoAccess:
 			lacksPlace = true
 			attempt.Records, _ = p.copyRecords(part.Run) // the source has those that do not fit
 		case owed.GivenUp:

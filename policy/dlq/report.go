@@ -89,7 +89,7 @@ func (p *Policy) onDeliveredFromSpool(r *letter.Record, payloadStripped bool) {
 
 	// otherwise a retry may be expected
 	if !p.written.lookupRange(partition, info.Offset, info.Offset)[0].Value.exists {
-		p.written.setItemRange(partition, it, writtenLetter{exists: true})
+		p.written.setItemRange(partition, it, writtenLetter{exists: true, deliveryCount: info.DeliveryCount})
 	}
 
 	if payloadStripped {

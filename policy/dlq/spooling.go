@@ -62,6 +62,7 @@ func (it *deadLetterItem) toSpoolLetter() outbox.Letter {
 		Hold:          &it.reservation,
 		Failed:        it.err,
 		AwaitsPayload: it.awaitsPayload,
+		IsUnsure:      it.isUnsure,
 		Done: func(err error) {
 			if err != nil {
 				it.err = err

@@ -23,6 +23,12 @@ const (
 	ReleaseAtLimit     Reason = "release_at_limit"
 	LockExpiredAtLimit Reason = "lock_expired_at_limit" // inferred: no message says so
 	ByPolicy           Reason = "policy"                // a policy changed another acknowledgement type to Reject
+
+	// These mark a note, which is no failure. It describes the dead letters with its id, up to its time, in the same
+	// topic. It has the form of a duplicate without payload, which every reader of the topic must expect anyway.
+
+	AcceptedLater Reason = "accepted_later" // the group has accepted the record after all
+	AcceptedLate  Reason = "accepted_late"  // a member has finished the record, but no broker has confirmed its Accept
 )
 
 // The messages that brokers write into their own dead letters (KIP-1191, Kafka 4.4).

@@ -26,8 +26,10 @@ type DiscardOptions struct {
 	Filter Filter
 	Reread string // the source topic that has the keys and headers that dead letters lack; may be empty
 	DryRun bool
-	User   string // recorded in the history as the person who has discarded the records; may be empty
-	Note   string // why; one line of at most 500 bytes, or empty
+	// ConfiguredLimit decides about uncertain dead letters if the brokers do not tell a group's limit. It may be nil.
+	ConfiguredLimit ConfiguredLimit
+	User            string // recorded in the history as the person who has discarded the records; may be empty
+	Note            string // why; one line of at most 500 bytes, or empty
 
 	Progress func(done, total int64) // called with offsets of the dead-letter topic; may be nil
 	Warn     func(string)            // may be nil
@@ -87,6 +89,9 @@ type discarder struct {
 	history *historyLog
 	pending []history.Entry // entries that are not written yet
 
+	onLetter, onState Filter
+	matching          []failure // they match onLetter, and their state is known at the end of the topic
+
 	replayed int // discarded records that were replayed before
 
 	unchecked []*deadLetter // dead letters whose record must be checked in the topic Reread
@@ -108,17 +113,14 @@ func (d *discarder) discardAll(ctx context.Context) (err error) {
 		return err
 	}
 
-	err = deadLetters.forEachRemainingRecord(ctx, d.client, func(rec *kgo.Record) error {
-		d.countAndDiscardIfSelected(rec)
-		if len(d.pending) < maxRecordsPerRead {
-			return nil
-		}
-		return d.writePendingEntries(ctx)
-	}, d.Progress)
-	if err != nil {
+	d.onLetter, d.onState = d.Filter.splitByState()
+	if err := deadLetters.forEachRemainingRecord(ctx, d.client, d.addRecord, d.Progress); err != nil {
 		return err
 	}
-	if err := d.discardMatchesFromSource(ctx); err != nil {
+	if err := d.addMatchesFromSource(ctx); err != nil {
+		return err
+	}
+	if err := d.discardMatchingLetters(ctx); err != nil {
 		return err
 	}
 
@@ -126,7 +128,7 @@ func (d *discarder) discardAll(ctx context.Context) (err error) {
 }
 
 func (d *discarder) readHistory(ctx context.Context, deadLetters partitionSpans) (err error) {
-	d.catalog, err = newCatalog(ctx, d.client)
+	d.catalog, err = newCatalog(ctx, d.client, d.ConfiguredLimit)
 	if err != nil {
 		return err
 	}
@@ -152,17 +154,48 @@ func (d *discarder) readHistory(ctx context.Context, deadLetters partitionSpans)
 	return log.readToEnd(ctx, false, d.catalog.addHistoryEntry)
 }
 
-func (d *discarder) countAndDiscardIfSelected(rec *kgo.Record) {
-	d.result.Read++
-	switch dead := d.catalog.parseDeadLetter(rec, ""); {
+func (d *discarder) addRecord(rec *kgo.Record) error {
+	dead := d.catalog.parseDeadLetter(rec, "")
+	if dead != nil {
+		d.catalog.learn(dead)
+	}
+
+	switch {
 	case dead == nil || dead.Version > letter.Version:
 		d.result.Unreadable++
-	case !d.Filter.matchesDeadLetter(dead, d.now):
+	case dead.isNote():
+		return nil
+	case !d.onLetter.matchesDeadLetter(dead, d.now):
 		d.result.Filtered++
 		d.trackIfFilterNeedsPayload(dead)
 	default:
-		d.queueDiscardEntry(dead)
+		d.matching = append(d.matching, dead.failure())
 	}
+	d.result.Read++
+	return nil
+}
+
+func (d *discarder) discardMatchingLetters(ctx context.Context) error {
+	if d.Filter.NeedsHistory() {
+		if _, err := d.catalog.limits.readFromBrokers(ctx, d.client.Client); err != nil {
+			return err
+		}
+	}
+
+	for _, failure := range d.matching {
+		if dead := d.catalog.judge(failure); d.onState.matchesDeadLetter(&dead, d.now) {
+			d.queueDiscardEntry(&dead)
+		} else {
+			d.result.Filtered++
+		}
+
+		if len(d.pending) >= maxRecordsPerRead {
+			if err := d.writePendingEntries(ctx); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 func (d *discarder) queueDiscardEntry(dead *deadLetter) {
@@ -181,7 +214,10 @@ func (d *discarder) queueDiscardEntry(dead *deadLetter) {
 	entry.User = d.User
 	entry.Note = strings.TrimSpace(d.Note)
 	entry.Group = dead.Group
-	entry.Value = cmp.Or(dead.Time, d.now).UnixMilli()
+	entry.Value = dead.Time.UnixMilli()
+	if dead.Time.IsZero() {
+		entry.Value = d.now.UnixMilli()
+	}
 	d.catalog.addDiscard(&entry)
 	d.pending = append(d.pending, entry)
 }
@@ -252,7 +288,7 @@ func (c *catalog) findDiscard(dead *deadLetter) *discardEntry {
 		return nil
 	}
 
-	anyGroup := dead.record == nil && dead.Group == ""
+	anyGroup := dead.dlqTopic == "" && dead.Group == ""
 	discards := c.discards[newDiscardKey(&dead.source)]
 	index := slices.IndexFunc(discards, func(d discardEntry) bool {
 		topicID := d.topicID.Value()

@@ -5,8 +5,6 @@ import (
 	"context"
 	"slices"
 
-	"github.com/twmb/franz-go/pkg/kgo"
-
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/dlq/letter"
 )
@@ -19,18 +17,18 @@ func (d *discarder) trackIfFilterNeedsPayload(dead *deadLetter) {
 		isUnknown := t.needsPayload() && dead.lacksField(t.key)
 		return !isUnknown && !t.match(dead, d.now)
 	}
-	if dead.discarded || slices.ContainsFunc(d.Filter.terms, excludes) {
+	if dead.discarded || slices.ContainsFunc(d.onLetter.terms, excludes) {
 		return
 	}
 
 	d.result.Unchecked++
 	if dead.source.Topic == d.Reread { // the copy leaves out all that points into the fetch response
-		d.unchecked = append(d.unchecked, &deadLetter{Info: dead.Info, source: dead.source, record: new(kgo.Record)})
+		d.unchecked = append(d.unchecked, &deadLetter{Info: dead.Info, source: dead.source, dlqTopic: dead.dlqTopic})
 	}
 }
 
-// discardMatchesFromSource discards the unchecked dead letters whose record matches the filter.
-func (d *discarder) discardMatchesFromSource(ctx context.Context) error {
+// addMatchesFromSource adds the unchecked dead letters whose record matches the filter.
+func (d *discarder) addMatchesFromSource(ctx context.Context) error {
 	if d.Reread == "" {
 		return nil
 	}
@@ -66,7 +64,7 @@ func (d *discarder) discardMatchesFromSource(ctx context.Context) error {
 		}
 		if payloadFilter.matchesDeadLetter(payload, d.now) {
 			d.result.Filtered--
-			d.queueDiscardEntry(dead)
+			d.matching = append(d.matching, dead.failure())
 		}
 	}
 

@@ -61,6 +61,9 @@ type Row struct {
 	// Uncertain counts the uncertain dead letters whose record was neither replayed, discarded nor accepted.
 	Uncertain int `json:"uncertain"`
 
+	// Unconfirmed counts the records whose dead letters would be open, but that may have been delivered again.
+	Unconfirmed int `json:"unconfirmed"`
+
 	// Open counts the records with an open dead letter, or is -1 if that is not known. A record of a group counts once,
 	// in the row of its first open dead letter. The commands print it only if it is known.
 	Open       int       `json:"-"`
@@ -108,7 +111,7 @@ type Letter struct {
 	// Uncertain says that the group's delivery limit was not known, so that the record may have been delivered again.
 	Uncertain bool `json:"uncertain"`
 
-	// State is open, replayed, discarded or accepted. It is empty if the history was not read.
+	// State is open, unconfirmed, replayed, discarded or accepted. It is empty if the history was not read.
 	State string `json:"state,omitempty"`
 	// Cause says how the last delivery has ended, if it had no acknowledgement.
 	Cause       string `json:"cause,omitempty"`
@@ -198,7 +201,10 @@ func (s *Summary) Add(r Letter, isDeadLetter bool) {
 		bare.removeID(r.ID)
 		if r.IsOpen() && bare.Open > 0 {
 			bare.Open--
-			totals.addOpen(&r)
+			totals.addRecord(&r)
+		} else if r.IsUnconfirmed() && bare.Unconfirmed > 0 {
+			bare.Unconfirmed--
+			totals.addRecord(&r)
 		}
 	}
 	totals.count(&r, 1)
@@ -272,7 +278,12 @@ func (t *rowTotals) removeID(id string) {
 	t.IDs -= before - len(t.ids)
 }
 
-func (t *rowTotals) addOpen(l *Letter) {
+// addRecord counts a record that is not closed.
+func (t *rowTotals) addRecord(l *Letter) {
+	if l.IsUnconfirmed() {
+		t.Unconfirmed++
+		return
+	}
 	t.Open++
 	t.OldestOpen = earlier(t.OldestOpen, l.Time)
 	t.OldestOpenWritten = earlier(t.OldestOpenWritten, l.writtenAt)
@@ -284,14 +295,14 @@ func (s *Summary) countIfOpen(l *Letter, totals *rowTotals) {
 		totals.Open = -1
 		return
 	}
-	if l.Where != InSpool && !l.IsOpen() {
+	if l.Where != InSpool && !l.IsOpen() && !l.IsUnconfirmed() {
 		return
 	}
 
 	record := l.source
 	record.Target = string(l.Where) + " " + l.Group
 	if _, isNew := s.openRecords.add(&record); isNew {
-		totals.addOpen(l)
+		totals.addRecord(l)
 	}
 }
 
@@ -364,7 +375,16 @@ func Read(
 		return err
 	}
 	defer client.Close()
+	return readTopics(ctx, client, topics, each, progress)
+}
 
+func readTopics(
+	ctx context.Context,
+	client *kafkaread.Client,
+	topics []string,
+	each func(*kgo.Record),
+	progress func(done, total int64),
+) (err error) {
 	var missing, offline error
 	all := partitionSpans{}
 	byTopic := map[string]partitionSpans{}

@@ -125,11 +125,11 @@ func (r *sourceReplayer) addReferencesForRange(listed *Range) {
 		dead.source.Offset = dead.Offset
 		dead.ID = "" // or the catalog would keep the id of the previous offset
 		dead.ID = r.catalog.deadLetterID(&dead)
-		r.catalog.setHistory(&dead)
+		r.catalog.setState(&dead)
 		dead.acceptedLate = dead.acceptedLate || cause == "accepted_late"
 
 		switch {
-		case !r.countAndSelect(&dead):
+		case !r.countAndSelect(&dead, r.referenceFilter):
 		case dead.Topic != r.Reread:
 			r.result.countSkippedWithoutPayload(dead.Topic, 1)
 		case isIncluded:

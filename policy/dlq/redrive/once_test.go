@@ -227,7 +227,7 @@ func TestAcceptedLateIsReturnedAndCounted(t *testing.T) {
 	if rows := sum.Rows(); len(rows) != 1 || rows[0].AcceptedLate != 1 || rows[0].Accepted != 0 {
 		t.Errorf("rows: got %+v, want one with 1 accepted late and 0 accepted", rows)
 	}
-	if r := returns(t, 2, Options{Client: opts}); r.AcceptedLate != 1 || r.Accepted != 0 {
+	if r := returns(t, 2, Options{Client: opts, Include: []string{"accepted_late"}}); r.AcceptedLate != 1 || r.Accepted != 0 {
 		t.Errorf("result: got %+v, want 1 accepted late and 0 accepted", r)
 	}
 }

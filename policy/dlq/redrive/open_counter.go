@@ -25,6 +25,8 @@ type OpenCounter struct {
 	Client       []kgo.Opt
 	IsDLQTopic   func(topic string) bool
 	SelectsGroup func(group string) bool // nil selects all
+	// ConfiguredLimit decides about uncertain dead letters if the brokers do not tell a group's limit. It may be nil.
+	ConfiguredLimit ConfiguredLimit
 
 	client  *kafkaread.Client
 	catalog *catalog
@@ -34,6 +36,8 @@ type OpenCounter struct {
 	starts     []int64 // by the number of a followedPartition: the first offset that retention has left
 	open       map[groupPartition]*openLetters
 	isHidden   map[string]bool // by expected topic: whether the user may not see it
+
+	hasNewEvidence bool // a record since the last count may change the state of earlier dead letters
 }
 
 type dlqPartition struct {
@@ -52,6 +56,10 @@ type OpenCount struct {
 	Topic  string    `json:"topic"`
 	Open   int64     `json:"open"`
 	Oldest time.Time `json:"oldest_open,omitzero"`
+
+	// Unconfirmed counts the records that are not in Open, because they may have been delivered again.
+	Unconfirmed       int64     `json:"unconfirmed"`
+	OldestUnconfirmed time.Time `json:"oldest_unconfirmed,omitzero"`
 }
 
 // OpenCounts is the result of a count.
@@ -131,6 +139,15 @@ func (c *OpenCounter) Count(ctx context.Context, expected []string, readUntil ti
 		result.Denied = slices.DeleteFunc(result.Denied, func(name string) bool { return !slices.Contains(expected, name) })
 	}
 
+	hasChanged, err := c.catalog.limits.readFromBrokers(ctx, c.client.Client)
+	if hasChanged || c.hasNewEvidence {
+		c.hasNewEvidence = false
+		c.markAllChanged()
+	}
+	if err != nil {
+		return OpenCounts{}, err
+	}
+
 	result.Counts = c.sumCounts()
 	return result, nil
 }
@@ -153,7 +170,8 @@ func (c *OpenCounter) connect() (err error) {
 		return nil
 	}
 	c.client, err = kafkaread.NewClient(c.Client)
-	c.catalog = newEmptyCatalog()
+	c.catalog = newEmptyCatalog(c.ConfiguredLimit)
+	c.catalog.limits.lastFailures = nil // it would never shrink
 	c.catalog.sourceTopics = map[string]bool{}
 	c.catalog.trackReplays()
 	c.partitions = map[dlqPartition]*followedPartition{}
@@ -307,6 +325,11 @@ func (c *OpenCounter) addLetter(record *kgo.Record, followed *followedPartition)
 		return
 	}
 
+	c.hasNewEvidence = c.catalog.learn(dead) || c.hasNewEvidence
+	if dead.isNote() {
+		return
+	}
+
 	source := &dead.source
 	if c.catalog.keepSourceTopic(strings.Clone(source.Topic), source.TopicID) {
 		c.history = nil // its entries about this topic were passed over
@@ -318,7 +341,7 @@ func (c *OpenCounter) addLetter(record *kgo.Record, followed *followedPartition)
 		part:           source.Offset % partsPerPartition,
 	}
 	if c.open[key] == nil {
-		c.open[key.cloneNames()] = new(openLetters)
+		c.open[key] = new(openLetters)
 	}
 	c.open[key].add(dead, followed.number)
 }
@@ -369,14 +392,18 @@ func (c *OpenCounter) sumCounts() []OpenCount {
 	sums := map[OpenCount]OpenCount{}
 	for at, letters := range c.open {
 		if letters.hasChanged {
-			letters.recount(at, c.catalog, isDeleted)
+			letters.recount(c.catalog, isDeleted)
 		}
 
 		key := OpenCount{Group: at.group, Topic: at.topic}
 		sum := cmp.Or(sums[key], key)
-		if letters.records > 0 {
-			sum.Open += letters.records
-			sum.Oldest = earlier(sum.Oldest, letters.oldest.UTC())
+		if letters.open.records > 0 {
+			sum.Open += letters.open.records
+			sum.Oldest = earlier(sum.Oldest, letters.open.oldest.UTC())
+		}
+		if letters.unconfirmed.records > 0 {
+			sum.Unconfirmed += letters.unconfirmed.records
+			sum.OldestUnconfirmed = earlier(sum.OldestUnconfirmed, letters.unconfirmed.oldest.UTC())
 		}
 		sums[key] = sum
 	}

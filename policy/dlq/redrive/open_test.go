@@ -24,8 +24,9 @@ import (
 // openRig has a counter that follows the dead letters for the whole test.
 type openRig struct {
 	*sourceRig
-	counter *OpenCounter
-	fetched atomic.Int64 // requests
+	counter    *OpenCounter
+	fetched    atomic.Int64 // requests
+	configured ConfiguredLimit
 }
 
 func newOpenRig(t *testing.T) *openRig {
@@ -74,11 +75,15 @@ func (r *openRig) counted() map[string]int64 {
 func (r *openRig) inspect(terms ...string) (letters []Letter) {
 	inspector, err := NewInspectorForTopics(r.t.Context(), r.opts, []string{"dlq.orders"}, func(w string) { r.t.Error(w) })
 	r.check(err)
-	for _, record := range all(r.t, r.opts, "dlq.orders") {
-		if l, isLetter, matches := inspector.Inspect(record, r.filter(terms...), time.Now()); isLetter && matches {
-			letters = append(letters, l)
-		}
+	options := ReadOptions{
+		Client: r.opts, Topics: []string{"dlq.orders"}, Filter: r.filter(terms...), ConfiguredLimit: r.configured,
+		KeepsOrder: true,
 	}
+	r.check(inspector.Read(r.t.Context(), options, func(l *Letter, _ *kgo.Record, isLetter bool) {
+		if isLetter {
+			letters = append(letters, *l)
+		}
+	}))
 	return letters
 }
 
@@ -102,6 +107,7 @@ func (r *openRig) redrive(dryRun bool, terms ...string) Result {
 	}
 	result, err := Run(r.t.Context(), Options{
 		Client: r.opts, Topic: "dlq.orders", Filter: r.filter(terms...), MaxHops: DefaultMaxHops, DryRun: dryRun,
+		ConfiguredLimit: r.configured,
 	})
 	r.check(err)
 	return result

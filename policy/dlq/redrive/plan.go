@@ -11,7 +11,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/ackproxy/ackproxy/policy/dlq/internal/history"
-	"github.com/ackproxy/ackproxy/policy/dlq/letter"
 )
 
 // planReplay finds out which source records the dead letters stand for, and which of them were replayed. It reads the
@@ -43,7 +42,7 @@ func (r *redriver) loadCatalog(ctx context.Context, deadLetters partitionSpans) 
 	if r.catalog != nil {
 		return nil
 	}
-	if r.catalog, err = newCatalog(ctx, r.client); err != nil {
+	if r.catalog, err = newCatalog(ctx, r.client, r.ConfiguredLimit); err != nil {
 		return err
 	}
 	if err := r.openHistory(ctx); err != nil {
@@ -114,46 +113,6 @@ func (r *redriver) openHistory(ctx context.Context) error {
 			" forgets what was replayed when its retention ends: set cleanup.policy=compact")
 	}
 	return nil
-}
-
-// indexDeadLetters reads the dead letters once ahead of the run, because the fullest one of a record may come last.
-func (r *redriver) indexDeadLetters(ctx context.Context, spans partitionSpans) error {
-	ahead := spans.clone()
-	return ahead.forEachRemainingRecord(ctx, r.client, func(rec *kgo.Record) error {
-		dead := r.catalog.parseDeadLetter(rec, r.To)
-		if dead == nil || dead.Version > letter.Version {
-			return nil
-		}
-		if r.Filter.willMatchWhenOlder(dead, r.now) {
-			ahead.endSpanBefore(rec)
-			spans.endSpanBefore(rec)
-			return nil
-		}
-
-		key, state, _ := r.index.lookupState(&dead.source)
-		state.payloadRank = max(state.payloadRank, dead.payloadRank)
-		if r.scope != "" && dead.Group == r.scope { // the brokers may not list that group
-			return r.groupNameInUseError()
-		}
-		group := r.failedGroups.assignGroupBit(dead)
-		if r.needsReplay(dead) {
-			state.groupBits |= group
-		}
-		if r.needsReplay(dead) && r.excludedCause(dead) == "" && r.Filter.matchesDeadLetter(dead, r.now) {
-			state.flags |= flagSelected
-			state.selectedGroupBits |= group
-		}
-		if state.flags&flagSelected != 0 || dead.payloadRank > 0 || dead.LimitUnknown {
-			r.index.states[key] = state
-		}
-
-		if state.flags&flagSelected == 0 {
-			return nil
-		}
-
-		_, err := r.lookupTargetTopic(ctx, dead.source.Target)
-		return err
-	}, r.Scanning)
 }
 
 // watchCompactedKeys reads the dead letters once more if a target is compacted, for the keys of the records that would

@@ -102,9 +102,16 @@ func (r *sourceReplayer) collectReferencesFromDLQ(ctx context.Context) error {
 
 	r.collected = deadLetters
 
-	return deadLetters.forEachRemainingRecord(ctx, r.client, func(rec *kgo.Record) error {
+	onLetter, onState := r.referenceFilter.splitByState()
+	var found []foundReference
+	err = deadLetters.forEachRemainingRecord(ctx, r.client, func(rec *kgo.Record) error {
 		dead := r.catalog.parseDeadLetter(rec, r.To)
-		if dead == nil || dead.source.Topic != r.Reread {
+		if dead == nil {
+			return nil
+		}
+
+		r.catalog.learn(dead)
+		if dead.isNote() || dead.source.Topic != r.Reread {
 			return nil
 		}
 		if dead.payloadRank > 0 {
@@ -113,28 +120,58 @@ func (r *sourceReplayer) collectReferencesFromDLQ(ctx context.Context) error {
 			r.index.states[key] = state
 		}
 
-		if r.needsSourceRecord(dead) && r.countAndSelect(dead) {
-			r.addReference(dead, r.excludedCause(dead))
-		} else if r.needsReplay(dead) { // its group repeats no work if another dead letter replays the record
-			key, state := r.lookupReferenceState(newReference(dead, ""))
-			state.groupBits |= r.failedGroups.assignGroupBit(dead)
-			r.index.states[key] = state
-		}
+		matches := r.needsSourceRecord(dead) && r.countIfFiltered(dead, onLetter)
+		found = append(found, foundReference{failure: dead.failure(), matches: matches})
 		return nil
 	}, r.Scanning)
+	if err != nil {
+		return err
+	}
+	if _, err := r.catalog.limits.readFromBrokers(ctx, r.client.Client); err != nil {
+		return err
+	}
+
+	for _, reference := range found {
+		dead := r.catalog.judge(reference.failure)
+		if reference.matches && r.countAndSelect(&dead, onState) {
+			r.addReference(&dead, r.excludedCause(&dead))
+		} else if r.needsReplay(&dead) { // its group repeats no work if another dead letter replays the record
+			key, state := r.lookupReferenceState(newReference(&dead, ""))
+			state.groupBits |= r.failedGroups.assignGroupBit(&dead)
+			r.index.states[key] = state
+		}
+	}
+	return nil
+}
+
+// foundReference is a dead letter of Options.Reread whose state is not known yet.
+type foundReference struct {
+	failure
+	matches bool // it needs its source record, and the filter selects it, apart from the state
+}
+
+// countIfFiltered counts a dead letter or a listed record that a filter does not select, and reports whether it does.
+func (r *sourceReplayer) countIfFiltered(dead *deadLetter, filter Filter) (matches bool) {
+	switch {
+	case filter.matchesDeadLetter(dead, r.now):
+		return true
+	case filter.willMatchWhenOlder(dead, r.now):
+		r.result.Younger++
+	default:
+		r.result.Read++
+		r.result.Filtered++
+	}
+	return false
 }
 
 // countAndSelect counts a dead letter or a listed record, and reports whether the filter selects it for a replay.
-func (r *sourceReplayer) countAndSelect(dead *deadLetter) (isSelected bool) {
-	if r.referenceFilter.willMatchWhenOlder(dead, r.now) {
-		r.result.Younger++
+func (r *sourceReplayer) countAndSelect(dead *deadLetter, filter Filter) (isSelected bool) {
+	if !r.countIfFiltered(dead, filter) {
 		return false
 	}
 
 	r.result.Read++
 	switch {
-	case !r.referenceFilter.matchesDeadLetter(dead, r.now):
-		r.result.Filtered++
 	case r.isCancelledByAccept(dead):
 		r.result.Accepted++
 	case !r.needsReplay(dead):

@@ -48,7 +48,7 @@ func (f *From) DeadLetterClusters(cmd *cobra.Command, sourceFile string) ([]open
 		}
 		key := strings.Join(slices.Sorted(slices.Values(cluster.Bootstrap)), ",")
 		if byAddresses[key] == nil {
-			byAddresses[key] = &openletters.Cluster{Cluster: f.WithBackoff(cluster)}
+			byAddresses[key] = &openletters.Cluster{Cluster: f.WithBackoff(cluster), ConfiguredLimit: c.ConfiguredLimits()}
 		}
 		byAddresses[key].Schemes = append(byAddresses[key].Schemes, scheme)
 	}

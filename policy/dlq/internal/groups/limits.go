@@ -1,62 +1,64 @@
 package groups
 
-import "github.com/ackproxy/ackproxy/policy"
+import (
+	"cmp"
 
-// LearnDeliveryCount records a delivery that a broker has made. The group's limit is at least as high as its count.
-func (cache *Cache) LearnDeliveryCount(group string, deliveryCount int16) {
-	if deliveryCount <= policy.MinDeliveryLimit {
-		return
-	}
+	"github.com/ackproxy/ackproxy/policy"
+)
 
-	cache.countsMu.Lock()
-	defer cache.countsMu.Unlock()
-	if highest, _ := cache.highestCounts.Get(group); int(deliveryCount) > highest {
-		cache.highestCounts.Add(group, int(deliveryCount))
-	}
-}
-
-// withFallbackLimit completes settings whose limit the broker has not reported.
-func (cache *Cache) withFallbackLimit(settings Settings) Settings {
-	settings = cache.withSharedLimit(settings)
-	if settings.limitIsRead {
-		settings.LimitIsKnown = true
-		return settings
-	}
-
-	highest, _ := cache.highestCounts.Peek(settings.Name)
-	settings.highestCount = max(highest, policy.MinDeliveryLimit)
-	settings.LimitIsKnown = cache.configuredLimit(settings.Name) >= settings.highestCount
-	settings.Limit = max(settings.Limit, highest)
-	return settings
-}
-
-// configuredLimit returns the limit that the user has written for a group, or 0.
-func (cache *Cache) configuredLimit(group string) int {
-	switch limits := cache.limits; {
-	case limits != nil && limits.Groups[group] > 0:
-		return limits.Groups[group]
-	case cache.limitIsSet:
-		return cache.defaults.Limit
-	case limits != nil && limits.Default != policy.DefaultDeliveryLimit: // copies of the example file have the default
+// ConfiguredLimit returns the delivery limit that the user has written for a group, or 0. ownLimit is the policy's own
+// setting, or 0.
+func ConfiguredLimit(limits *policy.DeliveryLimits, ownLimit int, group string) int {
+	limit := cmp.Or(limits.Groups[group], ownLimit)
+	// Copies of an earlier example file have the default, whatever the limit of their groups is.
+	if limit == 0 && limits.Default != policy.DefaultDeliveryLimit {
 		return limits.Default
 	}
-	return 0
+	return limit
 }
 
-// withSharedLimit gives a group the limit that the rest of the proxy uses, unless the broker has reported the exact
-// limit. Where two sources disagree, the lower limit applies: a needless dead letter is better than a missing one.
-func (cache *Cache) withSharedLimit(settings Settings) Settings {
-	if cache.limits == nil || settings.limitIsExact {
+// Learn takes what a delivery says about the limit of its group: the limit is at least as high as its counts, and
+// another policy may have read it. The broker must have made the delivery.
+func (cache *Cache) Learn(d *policy.Delivery) {
+	cache.limits.Delivered(d)
+
+	limit := d.DeliveryLimit
+	if limit.Source != policy.LimitFromBroker {
+		limit = cache.limits.Of(d.Group)
+	}
+	if limit.Source == policy.LimitFromBroker {
+		cache.limitsOfProxy.Add(d.Group, limit.Count)
+	} else {
+		cache.limitsOfProxy.Remove(d.Group)
+	}
+}
+
+// withFallbackLimit completes settings whose limit this policy has not read exactly. Where two sources disagree, the
+// lower limit applies: a needless dead letter is better than a missing one.
+func (cache *Cache) withFallbackLimit(settings Settings) Settings {
+	settings.LimitIsKnown = true
+	if settings.limitIsExact {
+		return settings
+	}
+	if limit, isRead := cache.limitsOfProxy.Peek(settings.Name); isRead {
+		settings.Limit = limit
 		return settings
 	}
 
-	shared := cache.limits.Fallback(settings.Name)
-	ownDefault := settings.Limit != policy.DefaultDeliveryLimit && settings.Limit != cache.limits.Default
-	switch configured := shared.Source == policy.LimitConfigured; {
-	case settings.limitFromBroker && configured, !settings.limitFromBroker && !configured && ownDefault:
-		settings.Limit = min(settings.Limit, shared.Count)
+	highest := cache.limits.HighestCount(settings.Name)
+	configured := ConfiguredLimit(cache.limits, cache.ownLimit, settings.Name)
+	switch ofGroup := cache.limits.Groups[settings.Name]; {
 	case !settings.limitFromBroker:
-		settings.Limit = shared.Count
+		settings.Limit = cmp.Or(configured, policy.DefaultDeliveryLimit)
+	case ofGroup >= max(highest, policy.MinDeliveryLimit):
+		settings.Limit = min(settings.Limit, ofGroup)
 	}
+	if settings.limitIsRead {
+		return settings
+	}
+
+	settings.highestCount = max(highest, policy.MinDeliveryLimit)
+	settings.LimitIsKnown = configured >= settings.highestCount
+	settings.Limit = max(settings.Limit, highest)
 	return settings
 }

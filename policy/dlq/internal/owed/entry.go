@@ -33,6 +33,8 @@ const (
 	Due
 	// Unplaced means that neither the topic nor the spool has taken the dead letter.
 	Unplaced
+	// Denied is Unplaced for an unsure entry whose topic denies access. It pages nobody, and holds no group.
+	Denied
 
 	stateCount
 )
@@ -129,6 +131,9 @@ func (e *Entry) isLaterDeliveryThan(other *Entry) bool {
 // outlivesItsDelivery reports whether the entry needs its dead letter even if the record is delivered again. A later
 // delivery only disproves a presumed end.
 func (e *Entry) outlivesItsDelivery() bool { return e.State >= Due && !e.Letter.LimitUnknown }
+
+// IsUnsure reports whether the dead letter is uncertain, and its record probably comes again.
+func (e *Entry) IsUnsure() bool { return e.Letter.LimitUnknown && e.IfGivenUp == MayComeAgain }
 
 // IsSaved reports whether the next process must know of the entry. e may be nil.
 func (e *Entry) IsSaved() bool {

@@ -54,6 +54,9 @@ func NewTable(size int) *Table {
 
 func (t *Table) maxRuns() int { return t.size * 5 / 2 }
 
+// RoomForDenied returns how many more records can be Denied. They take at most a tenth of the table.
+func (t *Table) RoomForDenied() int64 { return int64(t.size/10) - t.Count(Denied) }
+
 // Len returns the number of runs.
 func (t *Table) Len() int { return int(t.runCount.Load()) }
 

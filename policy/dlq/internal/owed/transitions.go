@@ -32,7 +32,7 @@ type Copied struct {
 type Attempted struct {
 	Entry   *Entry
 	Result  Result
-	Records policy.Records // for NoPlace: what further attempts can read
+	Records policy.Records // for NoPlace and NoAccess: what further attempts can read
 	Until   time.Time      // for GivenUp: until when an acknowledgement or a lapse can bring another attempt
 }
 
@@ -45,6 +45,8 @@ const (
 	Done Result = iota
 	// NoPlace means that a later attempt may succeed.
 	NoPlace
+	// NoAccess means that the entry is unsure, and that its topic denies access.
+	NoAccess
 	// GivenUp means that the dead letters were refused, or that the configuration wants none.
 	GivenUp
 )
@@ -90,7 +92,7 @@ func next(old *Entry, event Event) *Entry {
 		case isLater && news.IsSaved(): // the old dead letter now stands for a delivery that may be the last
 			return old.withRuleAtMost(MayComeAgain)
 		case isLater:
-		case old.State >= Due && news.State >= Due && news.State <= old.State:
+		case old.State >= Due && news.State >= Due && news.State <= old.State && !old.IsUnsure():
 			// After a withheld Reject, the lapse knows neither its reason nor its payload.
 			return old.withRuleAtMost(news.IfGivenUp)
 		case old.State >= Lost && news.State >= Due:
@@ -123,9 +125,11 @@ func next(old *Entry, event Event) *Entry {
 
 	case Attempted:
 		switch {
-		case old != e.Entry, e.Result == NoPlace && old.State == Unplaced:
+		case old != e.Entry, e.Result == NoPlace && old.State == Unplaced, e.Result == NoAccess && old.State == Denied:
 		case e.Result == NoPlace:
 			return old.withState(Unplaced, time.Time{}).withRecords(e.Records)
+		case e.Result == NoAccess:
+			return old.withState(Denied, time.Time{}).withRecords(e.Records)
 		case e.Result == Done, old.IfGivenUp == ComesAgain:
 			return nil
 		case old.IfGivenUp == CountAtLapse:

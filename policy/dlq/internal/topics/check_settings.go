@@ -2,12 +2,10 @@ package topics
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ackproxy/ackproxy/internal/kafka/kafkaclient"
@@ -103,14 +101,8 @@ func matchesTemplate(template, topic string) bool {
 		strings.ReplaceAll(strings.ReplaceAll(template, topicPlaceholder, "?*"), groupPlaceholder, "?*")).Match(topic)
 }
 
-// checkHistoryTopic checks the permission for the history of redrives.
+// checkHistoryTopic checks the replicas of the history of redrives.
 func (c *checker) checkHistoryTopic(ctx context.Context, key string) {
-	t, err := kafkaclient.Topic(ctx, c.client, history.Topic)
-	if errors.Is(err, kerr.TopicAuthorizationFailed) ||
-		(err == nil && !kafkaclient.Permits(t, kmsg.ACLOperationWrite)) {
-		c.addNote(key,
-			"this user does not write the history, which is optional, so a redrive also replays records that were accepted later")
-	}
 	if problem, hint := kafkaclient.ReplicaRisk(ctx, c.client, history.Topic, nil); problem != "" {
 		c.addNote(key, history.Topic+": "+problem+" ("+hint+")")
 	}

@@ -83,6 +83,7 @@ Exit codes:
 
 		o.User = cli.LookUpUser(cmd.Context(), nil)
 		o.Client = withQuotaWarning(cmd, location.opts)
+		o.ConfiguredLimit = location.limits
 		if o.Reread != "" {
 			if err := requireSourceCluster(cmd, location); err != nil {
 				return err

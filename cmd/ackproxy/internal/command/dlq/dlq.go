@@ -78,9 +78,10 @@ func (f *dlqFlags) addToCommand(cmd *cobra.Command) {
 // dlqLocation says where the dead letters are.
 type dlqLocation struct {
 	opts     []kgo.Opt
-	names    dlqname.Scheme       // matches the names of dead-letter topics
-	source   *kafkaclient.Cluster // the cluster of the records, if that may be another cluster
-	spoolDir string               // spool directory of the policy; empty if it has none
+	names    dlqname.Scheme          // matches the names of dead-letter topics
+	source   *kafkaclient.Cluster    // the cluster of the records, if that may be another cluster
+	spoolDir string                  // spool directory of the policy; empty if it has none
+	limits   redrive.ConfiguredLimit // may be nil
 }
 
 func (f *dlqFlags) resolveLocation(cmd *cobra.Command) (dlqLocation, error) {
@@ -112,7 +113,9 @@ func (f *dlqFlags) findLocation(cmd *cobra.Command) (dlqLocation, error) {
 	hasPolicy := slices.ContainsFunc(c.Policies, func(p config.Policy) bool { return p.Implementation() == "dlq" })
 	namesPolicy := f.policy != "" || f.cluster != ""
 	if !hasPolicy && cli.NamesCluster(cmd) && !namesPolicy {
-		return f.locationWithoutPolicy(cmd)
+		location, err := f.locationWithoutPolicy(cmd)
+		location.limits = c.ConfiguredLimits()
+		return location, err
 	}
 
 	p, err := f.findDLQPolicy(c.Policies)
@@ -143,7 +146,7 @@ func (f *dlqFlags) findLocation(cmd *cobra.Command) (dlqLocation, error) {
 		return dlqLocation{}, cli.Failed(fmt.Errorf("policy %s: %w", p.Name, settings.PrefixErrorKey(key, err)))
 	}
 
-	location := dlqLocation{opts: opts, source: source, names: cli.DLQScheme(&parsed)}
+	location := dlqLocation{opts: opts, source: source, names: cli.DLQScheme(&parsed), limits: c.ConfiguredLimits()}
 	file, _ := cmd.Flags().GetString("config")
 	cli.PrintWarnings(cmd.ErrOrStderr(), config.Report{Warnings: app.SpoolsBesideFileWarnings(c, file)})
 	if c.State.Dir != "" { // read the spool even if on_failure does not name it now: it may have named it before

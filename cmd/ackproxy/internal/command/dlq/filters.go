@@ -72,6 +72,9 @@ func (i *inspection) filtersSelectingRow(row *redrive.Row, all []redrive.Row) []
 // printRowCommands prints the command that comes next for each row that may have open dead letters.
 func (i *inspection) printRowCommands(out io.Writer, all []redrive.Row) {
 	rows := slices.DeleteFunc(slices.Clone(all), func(row redrive.Row) bool { return row.Open == 0 })
+	if len(rows) == 0 && slices.ContainsFunc(all, func(row redrive.Row) bool { return row.Unconfirmed > 0 }) {
+		return
+	}
 	if len(rows) == 0 {
 		fmt.Fprintln(out, "\nNone of these dead letters is open.")
 		return

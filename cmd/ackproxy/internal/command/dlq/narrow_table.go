@@ -57,6 +57,9 @@ func (i *inspection) describeRow(r *redrive.Row) []string {
 		return append(facts, "not known whether replayed, accepted or discarded")
 	}
 
+	if r.Unconfirmed > 0 {
+		facts = append(facts, fmt.Sprint(r.Unconfirmed, " unconfirmed"))
+	}
 	if r.Returned > 0 {
 		facts = append(facts, fmt.Sprintf("%d replayed to %s", r.Returned, term.Visible(r.ReturnedTo)))
 	} else {

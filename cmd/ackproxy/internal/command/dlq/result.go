@@ -116,8 +116,8 @@ func printSkipped(out io.Writer, r redrive.Result) {
 			"(if a producer's clock is ahead instead, --ignore-timestamps replays it)",
 		"skipped: their timestamps suggest that the source topic was recreated "+
 			"(if a producer's clock is ahead instead, --ignore-timestamps replays them)")
-	printNounCountIfPositive(out, skipped.Uncertain, "skipped: it is uncertain whether it was lost",
-		"skipped: it is uncertain whether they were lost")
+	printNounCountIfPositive(out, skipped.Uncertain, "skipped: its job may have finished",
+		"skipped: their jobs may have finished")
 	printCountIfPositive(out, skipped.OtherGroups, "skipped: other groups would repeat their work")
 	printCountIfPositive(out, skipped.NoGroup, "skipped: no group reads the topic --to")
 	printCountIfPositive(out, skipped.Behind,
@@ -153,8 +153,11 @@ func printRetryCommands(cmd *cobra.Command, r redrive.Result) {
 	if len(r.UncertainCauses) > 0 {
 		added := append(cli.GivenFlags(cmd, "reread"),
 			suggest.Flag("--include", strings.Join(r.UncertainCauses, ","))...)
-		cmd.PrintErrln(
-			"The uncertain records may have been processed, or may still be delivered. To replay them anyway:")
+		if r.Topic != "" && slices.Contains(r.UncertainCauses, "delivery_limit") {
+			cmd.PrintErrln(unconfirmedAdvice)
+		}
+		cmd.PrintErrln("The skipped jobs may have finished, or may still be delivered. " +
+			"To replay them anyway, so that finished jobs run again:")
 		cmd.PrintErrln("  " + suggestDLQCommand(cmd, "redrive", slices.Concat(args, added)...))
 	}
 

@@ -36,7 +36,7 @@ func newShowCmd() *cobra.Command {
 Each heading begins with the source record, as TOPIC/PARTITION/OFFSET. The filters with these names mean that record.
 The command reads the same topics and spool as "dlq inspect", partition by partition.
 
-Open dead letters come before replayed, discarded and accepted dead letters, if the command can read
+Open dead letters come before all others, if the command can read
 the topic ackproxy-redrive.history. -o json and --limit 0 keep the order in which they are read.
 
 Text with control characters is quoted and escaped, binary data is shown as hex, and fields are cut

@@ -23,7 +23,8 @@ const maxNamedTopics = 2
 // Cluster is a cluster with dead letters, and the names of their topics.
 type Cluster struct {
 	kafkaclient.Cluster
-	Schemes []dlqname.Scheme
+	Schemes         []dlqname.Scheme
+	ConfiguredLimit redrive.ConfiguredLimit // may be nil
 }
 
 // GroupTopic is a topic that a group reads.
@@ -69,8 +70,9 @@ func New(clusters []Cluster, selectsGroup func(string) bool) (*Counter, error) {
 			return nil, fmt.Errorf("the cluster of the dead letters: %w", err)
 		}
 		c.counters = append(c.counters, &redrive.OpenCounter{
-			Client:       options,
-			SelectsGroup: selectsGroup,
+			Client:          options,
+			SelectsGroup:    selectsGroup,
+			ConfiguredLimit: cluster.ConfiguredLimit,
 			IsDLQTopic: func(topic string) bool {
 				return slices.ContainsFunc(cluster.Schemes, func(s dlqname.Scheme) bool { return s.Matches(topic) })
 			},
@@ -110,6 +112,8 @@ func (c *Counter) Count(ctx context.Context, known []GroupTopic, readUntil time.
 			key := GroupTopic{Group: count.Group, Topic: count.Topic}
 			count.Open += sums[key].Open
 			count.Oldest = earliest(count.Oldest, sums[key].Oldest)
+			count.Unconfirmed += sums[key].Unconfirmed
+			count.OldestUnconfirmed = earliest(count.OldestUnconfirmed, sums[key].OldestUnconfirmed)
 			sums[key] = count
 		}
 	}
