@@ -41,7 +41,7 @@ func newPausedStrictBroker(t *testing.T) *strictBroker {
 		setUp:         map[int32]bool{},
 	}
 	b.server.getOrCreateBrokerState(b.server.cfg.Upstream[0]).describesOffsets.Store(true)
-	b.server.topology.Names.Add(strictTopic, "orders")
+	b.server.topology.Names.RecordMetadataVersions(0, 12)
 	return b
 }
 
@@ -91,6 +91,8 @@ func (b *strictBroker) respond(frame []byte) (wasFetch bool) {
 	case *kmsg.ShareFetchRequest:
 		b.serveFetch(req, resp.(*kmsg.ShareFetchResponse))
 		wasFetch = true
+	case *kmsg.MetadataRequest: // the client has learnt the topic's id before the proxy started
+		resp.(*kmsg.MetadataResponse).Topics = []kmsg.MetadataResponseTopic{{Topic: new("orders"), TopicID: strictTopic}}
 	case *kmsg.DescribeConfigsRequest:
 		resp.(*kmsg.DescribeConfigsResponse).Resources = []kmsg.DescribeConfigsResponseResource{{
 			Configs: []kmsg.DescribeConfigsResponseResourceConfig{{Name: "share.auto.offset.reset", Value: &b.reset}},
@@ -165,7 +167,7 @@ func TestMemberThatStartsInAPause(t *testing.T) {
 		"latest":   {func(*strictBroker) {}, "[1 2]", "[1 2]", 0},
 		"earliest": {func(b *strictBroker) { b.reset = "earliest" }, "[]", "[]", 0},
 		"saved":    {func(b *strictBroker) { b.saved = map[int32]bool{0: true, 1: true, 2: true} }, "[]", "[]", 0},
-		"unknown":  {func(b *strictBroker) { b.queryError = kerr.CoordinatorNotAvailable.Code }, "[]", "[]", 0},
+		"refused":  {func(b *strictBroker) { b.queryError = kerr.TopicAuthorizationFailed.Code }, "[]", "[]", 0},
 		"a record may be on its last attempt": {
 			func(b *strictBroker) { b.deliveryCount[2] = 2 }, "[1 2]", "[1 2]", 1,
 		},
