@@ -68,7 +68,10 @@ func (o *options) addForceFlag(cmd *cobra.Command) {
 
 // commandForSameTarget returns another command for the same file and the same proxies.
 func commandForSameTarget(cmd *cobra.Command, command, arguments []string, flags ...string) string {
-	flags = append(flags, cli.ConnectionFlags(cmd, "rules", "configmap", "context", "admin", "from", "config")...)
+	flags = append(flags, cli.GivenFlags(cmd, "rules", "configmap", "context", "admin")...)
+	if cmd.Flags().Changed("from") { // without it, only rules add takes the flags for the brokers
+		flags = append(flags, cli.ConnectionFlags(cmd, "from", "config")...)
+	}
 	return suggest.Command(append(command, suggest.Arguments(arguments, flags)...)...)
 }
 

@@ -76,6 +76,9 @@ func TestRuleThatLosesRecordsNeedsAFlag(t *testing.T) {
 			}
 
 			got.want(t, 0)
+			if strings.Contains(got.text, "--bootstrap-server") {
+				t.Errorf("got a command with a flag that rules remove refuses:\n%s", got.text)
+			}
 			if warns := strings.Contains(got.text, lossWarning); warns != c.warns {
 				t.Errorf("it warns of a loss: got %v, want %v:\n%s", warns, c.warns, got.text)
 			}
