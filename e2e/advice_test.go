@@ -181,7 +181,7 @@ func adviceForFullWindow(t *testing.T, c *kafka.Cluster) {
 	r.member(1, takes(0))
 	stop := r.warmUp(10, 20)
 
-	r.follow(strings.Replace(r.advice("blocked", "change: reject"), ", dry_run: true", "", 1)) // as the advice says
+	r.follow(strings.Replace(r.advice("blocked", "change: reject"), ", dry_run: true", "", 1) + " --allow-loss") // as the advice says
 	testkit.Within(t, time.Minute, "the rule alone to move the start offset past the record", func() bool {
 		startOffsets, _, err := r.cluster.ShareOffsets(t.Context(), r.treated, r.topic, r.partitions)
 		noError(t, err)
