@@ -25,9 +25,6 @@ const (
 	// lookupMaxAge lets the dead letters of a request share the response that their topic is missing or denied.
 	lookupMaxAge     = 250 * time.Millisecond
 	lookupRetryDelay = 250 * time.Millisecond
-	// maxSettingsWait limits how long the first dead letters of a topic wait for its settings, from a broker that has
-	// just responded to another request.
-	maxSettingsWait = time.Second
 )
 
 // KeeperOptions configure a Keeper.
@@ -93,7 +90,9 @@ func (k *Keeper) Admit(ctx context.Context, name string) error {
 		}
 
 		if l.err == nil {
-			l.awaitSettings(ctx)
+			if err := l.awaitSettings(ctx); err != nil {
+				return err
+			}
 			return k.refuseIfCompacted(t)
 		}
 		if !isOutage(l.err) {

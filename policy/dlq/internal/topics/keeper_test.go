@@ -1,6 +1,7 @@
 package topics
 
 import (
+	"context"
 	"errors"
 	"maps"
 	"strconv"
@@ -320,8 +321,11 @@ func TestUnreadableSettingsRefuseNothing(t *testing.T) {
 		if err := r.admit(); err != nil {
 			t.Errorf("%s: got %v, want no error", name, err)
 		}
-		if _, l := r.noteDeadLetter(testTopic); !isClosed(l.settingsRead) && !l.isSettingsOverdue.Load() {
-			t.Errorf("%s: the next dead letter waits for the settings too, want it not to", name)
+
+		ended, cancel := context.WithCancel(t.Context())
+		cancel()
+		if err := r.Admit(ended, testTopic); err != nil {
+			t.Errorf("%s: the next dead letter got %v, want it admitted without any wait", name, err)
 		}
 	}
 }

@@ -3,7 +3,6 @@ package topics
 import (
 	"context"
 	"errors"
-	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -15,6 +14,9 @@ import (
 
 const (
 	requestTimeout = 15 * time.Second
+	// minSettingsWait is how long the settings of a topic may take, from a broker that has just responded to the lookup.
+	// A broker that was slower than that gets as long again.
+	minSettingsWait = time.Second
 	// createRetryInterval spares the controller, and its log, after it has refused a topic.
 	createRetryInterval = time.Minute
 )
@@ -27,29 +29,25 @@ type lookup struct {
 	finishedAt time.Time
 
 	settingsRead      chan struct{} // closed when the settings were read, or have failed, or need no reading
-	isSettingsOverdue atomic.Bool   // a dead letter has waited for them in vain, so no other does
+	settingsOverdueAt time.Time     // set with finishedAt; later dead letters do not wait for the settings
 }
 
 func (l *lookup) hasSucceeded() bool { return l != nil && isClosed(l.finished) && l.err == nil }
 func (l *lookup) hasFailed() bool    { return l != nil && isClosed(l.finished) && l.err != nil }
 
-// awaitSettings leaves most of the time of ctx for producing.
-func (l *lookup) awaitSettings(ctx context.Context) {
-	if isClosed(l.settingsRead) || l.isSettingsOverdue.Load() {
-		return
-	}
-
-	wait := maxSettingsWait
-	if deadline, ok := ctx.Deadline(); ok {
-		wait = min(wait, time.Until(deadline)/3)
+// awaitSettings returns an error if ctx ends while the settings are still expected. The lookup must have succeeded.
+func (l *lookup) awaitSettings(ctx context.Context) error {
+	if isClosed(l.settingsRead) || !time.Now().Before(l.settingsOverdueAt) {
+		return nil
 	}
 
 	select {
 	case <-l.settingsRead:
+	case <-time.After(time.Until(l.settingsOverdueAt)):
 	case <-ctx.Done():
-	case <-time.After(wait):
-		l.isSettingsOverdue.Store(true)
+		return ctx.Err()
 	}
+	return nil
 }
 
 // refusedCreation is the controller's latest refusal to create a topic.
@@ -64,9 +62,11 @@ func (k *Keeper) startLookupLocked(t *topic) {
 	followsFailure := t.lookup.hasFailed()
 	l := &lookup{finished: make(chan struct{}), settingsRead: make(chan struct{})}
 	t.lookup = l
+	startedAt := time.Now()
 	finish := func(err error) {
 		l.err = err
 		l.finishedAt = time.Now()
+		l.settingsOverdueAt = l.finishedAt.Add(max(minSettingsWait, l.finishedAt.Sub(startedAt)))
 		close(l.finished)
 	}
 
