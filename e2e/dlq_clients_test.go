@@ -30,7 +30,7 @@ func TestDeadLettersOfClients(t *testing.T) {
 func clientsReject(t *testing.T, c *kafka.Cluster, kinds []client.Kind) {
 	ctx := within(t, 2*time.Minute)
 	name, _ := topic(t, c)
-	if err := deadletter.Topic(ctx, c.Client(), "dlq."+name, partitions, nil); err != nil {
+	if err := deadletter.Topic(ctx, c.Client(), "dlq."+name, partitions, map[string]string{"retention.ms": "-1"}); err != nil {
 		t.Fatal(err)
 	}
 	const each = 60

@@ -174,11 +174,14 @@ func (e *environment) newClient(name string, opts ...kgo.Opt) (*kgo.Client, erro
 
 // createTopics creates the topics, with leaders on all brokers.
 func (e *environment) createTopics(ctx context.Context, admin *kadm.Client, topics []topic) error {
-	segment := "1048576" // deleted records free their memory only by whole segments
+	configs := map[string]*string{
+		"segment.bytes": new("1048576"), // deleted records free their memory only by whole segments
+		"retention.ms":  new("-1"),      // the DLQ policy warns of the brokers' default
+	}
 	brokers := int32(len(e.cluster.ListenAddrs()))
 	for i, t := range topics {
 		made, err := admin.CreateTopic(ctx, t.partitions, int16(min(brokers, kafkaclient.SafeReplicas)),
-			map[string]*string{"segment.bytes": &segment}, t.name)
+			configs, t.name)
 		if err == nil {
 			err = made.Err
 		}
