@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -77,7 +76,7 @@ func (t NewTopic) Create(ctx context.Context, client *kgo.Client, validateOnly b
 			// A user without DescribeConfigs is not told the default.
 			got := max(replicas, result.response.ReplicationFactor, 1)
 			notes := []string{
-				t.describeFallback(got < plan.expected, plan.expected, result.configs, cmp.Or(result.refusal, reason, refusal)),
+				t.describeFallback(got < plan.expected, plan.expected, cmp.Or(reason, refusal), result),
 				plan.requirement.warningIfUnmet(t.Name, got),
 			}
 			notes = slices.DeleteFunc(notes, func(note string) bool { return note == "" })
@@ -193,21 +192,31 @@ func (t NewTopic) sendCreateRequest(
 	return resp, err
 }
 
+// describeFallback names the choices that the topic has not got, or returns "". replicasRefusal may be nil.
 func (t NewTopic) describeFallback(
 	tooFewReplicas bool,
 	wantedReplicas int16,
-	configs map[string]*string,
-	reason error,
+	replicasRefusal error,
+	result negotiation,
 ) string {
-	var missing []string
-	if tooFewReplicas {
-		missing = append(missing, fmt.Sprint(wantedReplicas, " replicas"))
+	var missing, reasons []string
+	add := func(choice string, reason error) {
+		missing = append(missing, choice)
+		if text := fmt.Sprint(reason); !slices.Contains(reasons, text) {
+			reasons = append(reasons, text)
+		}
 	}
 
-	best := firstValues(t.Settings)
-	for _, key := range slices.Sorted(maps.Keys(best)) {
-		if configs[key] == nil || *configs[key] != *best[key] {
-			missing = append(missing, key+"="+*best[key])
+	if tooFewReplicas {
+		add(fmt.Sprint(wantedReplicas, " replicas"), cmp.Or(replicasRefusal, result.refusal))
+	}
+
+	for _, setting := range t.Settings {
+		got := result.configs[setting.Key]
+		isBest := got != nil && *got == setting.Values[0]
+		isNeedless := setting.IsForRecentBrokers && errors.Is(result.refusalByKey[setting.Key], kerr.InvalidConfig)
+		if !isBest && !isNeedless {
+			add(setting.Key+"="+setting.Values[0], cmp.Or(result.refusalByKey[setting.Key], result.refusal))
 		}
 	}
 
@@ -215,8 +224,8 @@ func (t NewTopic) describeFallback(
 		return ""
 	}
 
-	return fmt.Sprintf("the topic %s is created without %s, because the cluster responded with %v",
-		t.Name, strings.Join(missing, ", "), reason)
+	return fmt.Sprintf("the topic %s is created without %s, because the cluster responded with %s",
+		t.Name, strings.Join(missing, ", "), strings.Join(reasons, ", and with "))
 }
 
 // ReplicaRisk says how the death of one broker would take a topic, or returns "". configs has the topic's settings, and

@@ -1,6 +1,7 @@
 package kafkaclient
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -17,13 +18,16 @@ type Setting struct {
 	// IsRequired says that no topic is better than one without the first value. Other settings are left to the brokers'
 	// default if the cluster refuses all values.
 	IsRequired bool
+	// IsForRecentBrokers says that brokers which do not know the setting do not need it, so no warning names it.
+	IsForRecentBrokers bool
 }
 
 // negotiation is the result of negotiateSettings.
 type negotiation struct {
-	response kadm.CreateTopicResponse
-	configs  map[string]*string // what the cluster has accepted
-	refusal  error              // why it has not accepted the best values; nil if it has
+	response     kadm.CreateTopicResponse
+	configs      map[string]*string // what the cluster has accepted
+	refusal      error              // why it has not accepted the best values; nil if it has
+	refusalByKey map[string]error   // why it has not accepted the best value of a setting, as far as that is known
 }
 
 // negotiateSettings creates the topic with the best settings that the cluster accepts.
@@ -48,13 +52,15 @@ func (t NewTopic) negotiateSettings(
 	}
 	result.refusal = err
 
-	settings, err := findAcceptedSettings(t.Settings, validate)
+	result.refusalByKey = map[string]error{}
+	settings, err := findAcceptedSettings(t.Settings, validate, result.refusalByKey)
 	switch {
 	case err == nil:
 	case !mayBeDueToSettings(err), err.Error() == result.refusal.Error(): // other settings would not help
 		return result, err
 	default: // a policy may demand a setting that is optional to us
 		settings = t.Settings
+		clear(result.refusalByKey)
 	}
 
 	// Nothing obliges a hosted cluster to apply its limits to a mere validation.
@@ -69,8 +75,13 @@ func (t NewTopic) negotiateSettings(
 }
 
 // findAcceptedSettings tries the optional settings one by one, so that the refusal of one costs no other. A refusal
-// does not say in any fixed form which setting it means. The result lacks the values that were refused.
-func findAcceptedSettings(settings []Setting, validate func([]Setting) error) ([]Setting, error) {
+// does not say in any fixed form which setting it means. The result lacks the values that were refused, and
+// refusalByKey gets the reasons.
+func findAcceptedSettings(
+	settings []Setting,
+	validate func([]Setting) error,
+	refusalByKey map[string]error,
+) ([]Setting, error) {
 	accepted := slices.DeleteFunc(slices.Clone(settings), func(s Setting) bool { return !s.IsRequired })
 	isValidated := false
 	for _, setting := range settings {
@@ -89,6 +100,7 @@ func findAcceptedSettings(settings []Setting, validate func([]Setting) error) ([
 			if !mayBeDueToSettings(err) {
 				return nil, err
 			}
+			refusalByKey[setting.Key] = cmp.Or(refusalByKey[setting.Key], err)
 		}
 
 		// The required settings are not tried alone before this, because a policy may demand a retention.

@@ -23,7 +23,10 @@ import (
 	"github.com/ackproxy/ackproxy/policy/dlq/internal/tasks"
 )
 
-const testTopic = "dlq.orders"
+const (
+	testTopic      = "dlq.orders"
+	unknownSetting = "Unknown topic config name"
+)
 
 // rig is a Keeper with a fake cluster.
 type rig struct {
@@ -97,9 +100,14 @@ func (r *rig) enforce(policy func(configs map[string]string) string) {
 			}
 			return nil, nil, false
 		}
+
+		code := kerr.PolicyViolation
+		if message == unknownSetting {
+			code = kerr.InvalidConfig
+		}
 		resp := req.ResponseKind().(*kmsg.CreateTopicsResponse)
 		resp.Topics = []kmsg.CreateTopicsResponseTopic{
-			{Topic: req.Topics[0].Topic, ErrorCode: kerr.PolicyViolation.Code, ErrorMessage: &message},
+			{Topic: req.Topics[0].Topic, ErrorCode: code.Code, ErrorMessage: &message},
 		}
 		return resp, nil, true
 	})
@@ -172,6 +180,15 @@ func TestRefusedSettingCostsNoOther(t *testing.T) {
 	}{
 		"no policy": {policy: func(map[string]string) string { return "" }},
 		"older broker": {
+			policy: func(configs map[string]string) string {
+				if configs[brokerDLQ] != "" {
+					return unknownSetting
+				}
+				return ""
+			},
+			changes: map[string]string{brokerDLQ: ""},
+		},
+		"the broker's DLQ is forbidden": {
 			policy:  func(configs map[string]string) string { return configs[brokerDLQ] },
 			changes: map[string]string{brokerDLQ: ""},
 			warning: "without " + brokerDLQ + "=true, because",

@@ -93,7 +93,7 @@ func (c *Config) newTopic(name string) kafkaclient.NewTopic {
 			numericSetting("max.decompressed.message.bytes", maxBatchBytes),
 			// Any group may have this topic as the broker's own DLQ, now or later. Without the setting, the broker drops
 			// the dead letters of that group.
-			{Key: "errors.deadletterqueue.group.enable", Values: []string{"true"}},
+			{Key: "errors.deadletterqueue.group.enable", Values: []string{"true"}, IsForRecentBrokers: true},
 		},
 	}
 }

@@ -135,8 +135,11 @@ func TestNamingPolicyIsNotAskedAgainAndAgain(t *testing.T) {
 			"POLICY_VIOLATION, names begin with a team")
 		r.createDLQTopic(nil)
 		r.awaitLetter()
-		if got, _ := policy.read(); got != atFirst {
-			t.Errorf("got %d refused requests, want only the %d of the first attempt", got, atFirst)
+
+		const maxPerAttempt = 20 // a few for each number of replicas
+		if got, _ := policy.read(); got != atFirst || got > maxPerAttempt {
+			t.Errorf("got %d refused requests, of which %d before the spool, want one attempt of at most %d",
+				got, atFirst, maxPerAttempt)
 		}
 	})
 }
