@@ -160,7 +160,8 @@ func TestAuditFileLeavesRoomOnlyForASpool(t *testing.T) {
 				check(t, acknowledge(d.Bootstrap(), 200))
 				return strings.Contains(d.Logs(1000), "the audit log cannot be written")
 			})
-			if hasRoom := available() > 1<<20; hasRoom != (c.failure == reserve) || !strings.Contains(d.Logs(1000), c.failure) {
+			hasRoom := available() > 1<<20
+			if hasRoom != (c.failure == reserve) || !strings.Contains(d.Logs(1000), c.failure) {
 				t.Errorf("got %d free bytes, want room only for a spool, and %q in the log", available(), c.failure)
 			}
 		})

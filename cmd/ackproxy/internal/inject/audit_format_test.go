@@ -37,7 +37,8 @@ spec: {containers: [{name: app, env: [{name: KAFKA_BOOTSTRAP_SERVERS, value: "ka
 
 		loaded, report := config.Load(sources)
 		if got := loaded.Audit.UsesEnvelope(); got != c.wantEnvelope || len(report.Problems)+len(report.Warnings) > 0 {
-			t.Errorf("%s: got envelopes: %v and the report %v, want %v and an empty report", name, got, report, c.wantEnvelope)
+			t.Errorf("%s: got envelopes: %v and the report %v, want %v and an empty report",
+				name, got, report, c.wantEnvelope)
 		}
 	}
 }

@@ -69,8 +69,9 @@ func (c *Config) newTopic(name string) kafkaclient.NewTopic {
 		retention.IsRequired = true
 	}
 
+	// A hosted cluster may have a minimum.
 	segmentAges := []int64{c.segmentAge().Milliseconds()}
-	for _, longer := range []time.Duration{10 * time.Minute, time.Hour, 4 * time.Hour, day} { // a cluster may have a minimum
+	for _, longer := range []time.Duration{10 * time.Minute, time.Hour, 4 * time.Hour, day} {
 		if longer > c.segmentAge() {
 			segmentAges = append(segmentAges, longer.Milliseconds())
 		}

@@ -97,8 +97,10 @@ func TestSettingsOfANewDLQTopic(t *testing.T) {
 			rejectOne(t, r.Address, 1)
 			r.awaitLetter()
 
-			if _, got := policy.read(); got["segment.ms"] != segmentMs || got["errors.deadletterqueue.group.enable"] != "true" {
-				t.Errorf("%q: got the settings %v, want segment.ms=%s, and the broker's own DLQ allowed", config, got, segmentMs)
+			_, got := policy.read()
+			if got["segment.ms"] != segmentMs || got["errors.deadletterqueue.group.enable"] != "true" {
+				t.Errorf("%q: got the settings %v, want segment.ms=%s, and the broker's own DLQ allowed",
+					config, got, segmentMs)
 			}
 		}
 	})
@@ -215,7 +217,8 @@ func TestCompactedTopicIsBetterThanALoss(t *testing.T) {
 			r.createDLQTopic(map[string]string{"cleanup.policy": "compact"})
 			if c.isUnreadable {
 				r.broker.Fault(kfake.Fault{
-					Keys: []kmsg.Key{kmsg.DescribeConfigs}, Resource: "dlq.orders", Err: kerr.TopicAuthorizationFailed, Count: -1,
+					Keys: []kmsg.Key{kmsg.DescribeConfigs}, Resource: "dlq.orders",
+					Err: kerr.TopicAuthorizationFailed, Count: -1,
 				})
 			}
 
@@ -224,7 +227,8 @@ func TestCompactedTopicIsBetterThanALoss(t *testing.T) {
 			before := r.countLetters()
 			r.stop(syscall.SIGTERM)
 			if after := r.countLetters(); before != c.atOnce || after != 1 {
-				t.Errorf("%s: got %d dead letters before the stop and %d after it, want %d and 1", name, before, after, c.atOnce)
+				t.Errorf("%s: got %d dead letters before the stop and %d after it, want %d and 1",
+					name, before, after, c.atOnce)
 			}
 		}
 	})
