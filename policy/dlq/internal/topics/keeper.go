@@ -64,6 +64,7 @@ type topic struct {
 	refusedCreation *refusedCreation // may be nil
 
 	problem          *proxystatus.TopicProblem // in the settings that were read last; may be nil
+	settingsReadAt   time.Time                 // when the latest read has ended, even in a failure
 	settingsDueAt    time.Time
 	isReadInProgress bool
 	isWatched        bool

@@ -144,9 +144,9 @@ func (r *rig) createTopic(configs map[string]string) {
 	}
 }
 
-func (r *rig) setCleanupPolicy(value string) {
+func (r *rig) setConfig(key, value string) {
 	r.t.Helper()
-	change := []kadm.AlterConfig{{Name: keyCleanup, Value: &value}}
+	change := []kadm.AlterConfig{{Name: key, Value: &value}}
 	if _, err := kadm.NewClient(r.client).AlterTopicConfigs(r.t.Context(), change, testTopic); err != nil {
 		r.t.Fatal(err)
 	}
@@ -308,13 +308,13 @@ func TestCompactedTopicTakesNoDeadLetters(t *testing.T) {
 	r.isLastChance.Store(false)
 
 	r.repairs.Store(0)
-	r.setCleanupPolicy("delete")
+	r.setConfig(keyCleanup, "delete")
 	testkit.Eventually(t, "the repair is noticed without a dead letter", func() bool { return r.repairs.Load() > 0 })
 	if err := r.admit(); err != nil {
 		t.Errorf("after the repair: got %v, want no error", err)
 	}
 
-	r.setCleanupPolicy("compact")
+	r.setConfig(keyCleanup, "compact")
 	r.clockOffset.Add(int64(settingsMaxAge))
 	testkit.Eventually(t, "a later change is noticed", func() bool { return errors.Is(r.admit(), produce.ErrCompacted) })
 }
@@ -345,6 +345,18 @@ func TestUnreadableSettingsRefuseNothing(t *testing.T) {
 			t.Errorf("%s: the next dead letter got %v, want it admitted without any wait", name, err)
 		}
 	}
+}
+
+func TestProblemOfAnIdleTopicEndsAfterItsRepair(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, nil)
+	r.createTopic(nil)
+	r.Inspect(testTopic)
+	testkit.Eventually(t, "the default retention is a problem", func() bool { return len(r.Problems()) == 1 })
+
+	r.setConfig(keyRetention, "-1")
+	r.clockOffset.Add(int64(idleSettingsMaxAge))
+	testkit.Eventually(t, "the problem ends", func() bool { return len(r.Problems()) == 0 })
 }
 
 func TestRetentionProblems(t *testing.T) {

@@ -12,10 +12,14 @@ import (
 )
 
 const (
-	// settingsMaxAge is how often the settings of a topic are read, while dead letters go there or it has a problem.
+	// settingsMaxAge is how often the settings of a topic are read, while dead letters go there.
 	settingsMaxAge = time.Minute
 	// deniedSettingsMaxAge is longer, because brokers log each denial.
 	deniedSettingsMaxAge = 5 * time.Minute
+
+	// idleSettingsMaxAge ends the problem of a repaired topic that gets no dead letters. A Kafka client refreshes its
+	// metadata as often, so an idle proxy adds little to the load of a cluster that fails.
+	idleSettingsMaxAge = 5 * time.Minute
 
 	// repairPollInterval is how often a topic that is missing or compacted is looked at, while dead letters wait for it.
 	// Their own retries back off too far to notice a repair soon.
@@ -67,7 +71,8 @@ func (k *Keeper) recordSettings(t *topic, settings topicSettings, err error) {
 	defer k.mu.Unlock()
 
 	t.isReadInProgress = false
-	switch now := k.options.Now(); {
+	t.settingsReadAt = k.options.Now()
+	switch now := t.settingsReadAt; {
 	case err == nil:
 		t.settingsDueAt = now.Add(settingsMaxAge)
 	case errors.Is(err, kerr.TopicAuthorizationFailed):
@@ -110,7 +115,7 @@ func (k *Keeper) poll(t *topic) bool {
 		t.isWatched = false
 	case k.isMissedLocked(t):
 		k.startLookupLocked(t)
-	case t.isCompacted() && k.isNeededLocked(t), !k.options.Now().Before(t.settingsDueAt):
+	case t.isCompacted() && k.isNeededLocked(t), k.options.Now().Sub(t.settingsReadAt) >= idleSettingsMaxAge:
 		k.startReadLocked(t)
 	}
 	return t.isWatched
