@@ -25,9 +25,6 @@ const (
 	// lookupMaxAge lets the dead letters of a request share the response that their topic is missing or denied.
 	lookupMaxAge     = 250 * time.Millisecond
 	lookupRetryDelay = 250 * time.Millisecond
-	// maxSettingsWait limits how long the first dead letters of a topic wait for its settings, from a broker that has
-	// just responded to another request.
-	maxSettingsWait = time.Second
 )
 
 // KeeperOptions configure a Keeper.
@@ -67,6 +64,7 @@ type topic struct {
 	refusedCreation *refusedCreation // may be nil
 
 	problem          *proxystatus.TopicProblem // in the settings that were read last; may be nil
+	settingsReadAt   time.Time                 // when the latest read has ended, even in a failure
 	settingsDueAt    time.Time
 	isReadInProgress bool
 	isWatched        bool
@@ -93,7 +91,9 @@ func (k *Keeper) Admit(ctx context.Context, name string) error {
 		}
 
 		if l.err == nil {
-			l.awaitSettings(ctx)
+			if err := l.awaitSettings(ctx); err != nil {
+				return err
+			}
 			return k.refuseIfCompacted(t)
 		}
 		if !isOutage(l.err) {

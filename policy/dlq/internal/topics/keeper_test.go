@@ -1,6 +1,7 @@
 package topics
 
 import (
+	"context"
 	"errors"
 	"maps"
 	"strconv"
@@ -22,7 +23,10 @@ import (
 	"github.com/ackproxy/ackproxy/policy/dlq/internal/tasks"
 )
 
-const testTopic = "dlq.orders"
+const (
+	testTopic      = "dlq.orders"
+	unknownSetting = "Unknown topic config name"
+)
 
 // rig is a Keeper with a fake cluster.
 type rig struct {
@@ -96,9 +100,14 @@ func (r *rig) enforce(policy func(configs map[string]string) string) {
 			}
 			return nil, nil, false
 		}
+
+		code := kerr.PolicyViolation
+		if message == unknownSetting {
+			code = kerr.InvalidConfig
+		}
 		resp := req.ResponseKind().(*kmsg.CreateTopicsResponse)
 		resp.Topics = []kmsg.CreateTopicsResponseTopic{
-			{Topic: req.Topics[0].Topic, ErrorCode: kerr.PolicyViolation.Code, ErrorMessage: &message},
+			{Topic: req.Topics[0].Topic, ErrorCode: code.Code, ErrorMessage: &message},
 		}
 		return resp, nil, true
 	})
@@ -135,9 +144,9 @@ func (r *rig) createTopic(configs map[string]string) {
 	}
 }
 
-func (r *rig) setCleanupPolicy(value string) {
+func (r *rig) setConfig(key, value string) {
 	r.t.Helper()
-	change := []kadm.AlterConfig{{Name: keyCleanup, Value: &value}}
+	change := []kadm.AlterConfig{{Name: key, Value: &value}}
 	if _, err := kadm.NewClient(r.client).AlterTopicConfigs(r.t.Context(), change, testTopic); err != nil {
 		r.t.Fatal(err)
 	}
@@ -171,6 +180,15 @@ func TestRefusedSettingCostsNoOther(t *testing.T) {
 	}{
 		"no policy": {policy: func(map[string]string) string { return "" }},
 		"older broker": {
+			policy: func(configs map[string]string) string {
+				if configs[brokerDLQ] != "" {
+					return unknownSetting
+				}
+				return ""
+			},
+			changes: map[string]string{brokerDLQ: ""},
+		},
+		"the broker's DLQ is forbidden": {
 			policy:  func(configs map[string]string) string { return configs[brokerDLQ] },
 			changes: map[string]string{brokerDLQ: ""},
 			warning: "without " + brokerDLQ + "=true, because",
@@ -290,13 +308,13 @@ func TestCompactedTopicTakesNoDeadLetters(t *testing.T) {
 	r.isLastChance.Store(false)
 
 	r.repairs.Store(0)
-	r.setCleanupPolicy("delete")
+	r.setConfig(keyCleanup, "delete")
 	testkit.Eventually(t, "the repair is noticed without a dead letter", func() bool { return r.repairs.Load() > 0 })
 	if err := r.admit(); err != nil {
 		t.Errorf("after the repair: got %v, want no error", err)
 	}
 
-	r.setCleanupPolicy("compact")
+	r.setConfig(keyCleanup, "compact")
 	r.clockOffset.Add(int64(settingsMaxAge))
 	testkit.Eventually(t, "a later change is noticed", func() bool { return errors.Is(r.admit(), produce.ErrCompacted) })
 }
@@ -320,10 +338,25 @@ func TestUnreadableSettingsRefuseNothing(t *testing.T) {
 		if err := r.admit(); err != nil {
 			t.Errorf("%s: got %v, want no error", name, err)
 		}
-		if _, l := r.noteDeadLetter(testTopic); !isClosed(l.settingsRead) && !l.isSettingsOverdue.Load() {
-			t.Errorf("%s: the next dead letter waits for the settings too, want it not to", name)
+
+		ended, cancel := context.WithCancel(t.Context())
+		cancel()
+		if err := r.Admit(ended, testTopic); err != nil {
+			t.Errorf("%s: the next dead letter got %v, want it admitted without any wait", name, err)
 		}
 	}
+}
+
+func TestProblemOfAnIdleTopicEndsAfterItsRepair(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, nil)
+	r.createTopic(nil)
+	r.Inspect(testTopic)
+	testkit.Eventually(t, "the default retention is a problem", func() bool { return len(r.Problems()) == 1 })
+
+	r.setConfig(keyRetention, "-1")
+	r.clockOffset.Add(int64(idleSettingsMaxAge))
+	testkit.Eventually(t, "the problem ends", func() bool { return len(r.Problems()) == 0 })
 }
 
 func TestRetentionProblems(t *testing.T) {

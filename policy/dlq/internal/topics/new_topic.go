@@ -69,8 +69,9 @@ func (c *Config) newTopic(name string) kafkaclient.NewTopic {
 		retention.IsRequired = true
 	}
 
+	// A hosted cluster may have a minimum.
 	segmentAges := []int64{c.segmentAge().Milliseconds()}
-	for _, longer := range []time.Duration{10 * time.Minute, time.Hour, 4 * time.Hour, day} { // a cluster may have a minimum
+	for _, longer := range []time.Duration{10 * time.Minute, time.Hour, 4 * time.Hour, day} {
 		if longer > c.segmentAge() {
 			segmentAges = append(segmentAges, longer.Milliseconds())
 		}
@@ -93,7 +94,7 @@ func (c *Config) newTopic(name string) kafkaclient.NewTopic {
 			numericSetting("max.decompressed.message.bytes", maxBatchBytes),
 			// Any group may have this topic as the broker's own DLQ, now or later. Without the setting, the broker drops
 			// the dead letters of that group.
-			{Key: "errors.deadletterqueue.group.enable", Values: []string{"true"}},
+			{Key: "errors.deadletterqueue.group.enable", Values: []string{"true"}, IsForRecentBrokers: true},
 		},
 	}
 }
