@@ -91,7 +91,6 @@ func (r *openRig) wantStates(open, unconfirmed int) {
 }
 
 func TestUncertainLettersAreJudgedByTheLimit(t *testing.T) {
-	t.Parallel()
 	r := newOpenRig(t)
 	put(t, r.client, r.failed(0, 2, 9), r.failed(1, 3, 9), r.failed(2, 5, 9), r.failed(3, 2, 9), r.failed(3, 5, 8))
 
@@ -112,7 +111,6 @@ func TestUncertainLettersAreJudgedByTheLimit(t *testing.T) {
 }
 
 func TestHigherCountWithinAnHourMakesALetterUnconfirmed(t *testing.T) {
-	t.Parallel()
 	r := newOpenRig(t)
 	r.denyLimits()
 	put(t, r.client, r.failed(0, 5, 300), r.failed(1, 5, 230), r.failed(2, 8, 180))
@@ -129,7 +127,6 @@ func TestHigherCountWithinAnHourMakesALetterUnconfirmed(t *testing.T) {
 }
 
 func TestRedriveReplaysASkippedLetterOnceTheLimitIsKnown(t *testing.T) {
-	t.Parallel()
 	r := newOpenRig(t)
 	r.denyLimits()
 	put(t, r.client, r.failed(0, 2, 1), r.letter("billing", 3, letter.Full))
@@ -143,7 +140,6 @@ func TestRedriveReplaysASkippedLetterOnceTheLimitIsKnown(t *testing.T) {
 }
 
 func TestNoteClosesOnlyTheLettersOfItsTopic(t *testing.T) {
-	t.Parallel()
 	r := newOpenRig(t)
 	r.check(r.cluster.CreateTopic("dlq.other", 3, nil))
 	put(t, r.client, r.letter("billing", 0, letter.Full), r.letter("billing", 1, letter.Full))
@@ -162,7 +158,6 @@ func TestNoteClosesOnlyTheLettersOfItsTopic(t *testing.T) {
 }
 
 func TestNoteBehindTheAgeLimitCounts(t *testing.T) {
-	t.Parallel()
 	r := newOpenRig(t)
 	put(t, r.client, r.letter("billing", 0, letter.Full), r.failed(3, 5, 0), r.note(0, letter.AcceptedLater))
 	if result := r.redrive(false, "older=30m"); result.Redriven != 0 || result.Accepted != 1 {
@@ -171,7 +166,6 @@ func TestNoteBehindTheAgeLimitCounts(t *testing.T) {
 }
 
 func TestLateAcceptStaysOpenUntilSomebodyDecides(t *testing.T) {
-	t.Parallel()
 	r := newOpenRig(t)
 	put(t, r.client, r.letter("billing", 0, letter.Full), r.note(0, letter.AcceptedLate), r.letter("billing", 3, letter.Full))
 	for _, replayed := range []int64{1, 0} {
@@ -188,7 +182,6 @@ func TestLateAcceptStaysOpenUntilSomebodyDecides(t *testing.T) {
 
 func TestReadGivesEachLetterOnceBeyondItsMemory(t *testing.T) {
 	testenv.Bulk(t)
-	t.Parallel()
 	r := newOpenRig(t)
 	const letters, valueBytes = 90, 900 << 10
 	for offset := range letters {
