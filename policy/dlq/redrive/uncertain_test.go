@@ -61,6 +61,9 @@ func (r *openRig) note(offset int, reason letter.Reason) *kgo.Record {
 func (r *openRig) denyLimits() (allow func()) {
 	return r.cluster.Fault(kfake.Fault{
 		Keys: []kmsg.Key{kmsg.DescribeConfigs}, Err: kerr.GroupAuthorizationFailed, Count: -1,
+		When: func(request kmsg.Request) bool {
+			return request.(*kmsg.DescribeConfigsRequest).Resources[0].ResourceType != kmsg.ConfigResourceTypeTopic
+		},
 	}).Remove
 }
 
