@@ -52,5 +52,6 @@ func (i *inspection) printUnconfirmedRows(out io.Writer, rows []redrive.Row) {
 		fmt.Fprintln(out, " ", suggestDLQCommand(i.cmd, "discard", "--topic", at.dlq,
 			"--filter", suggest.Filter("group", at.group), "--filter", "state=unconfirmed", "--dry-run"))
 	}
-	fmt.Fprintln(out, "To get no more of them, let the proxy know the limit in the same way.")
+	fmt.Fprintln(out, "To get no more of them, let the proxy know the limit in the same way. "+
+		"To replay them all the same, add --include delivery_limit to a redrive.")
 }
