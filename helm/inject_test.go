@@ -237,6 +237,20 @@ func TestLiveSource(t *testing.T) {
 	}
 }
 
+func TestLiveKnowsTheDLQTopics(t *testing.T) {
+	const base = "audit.topic=a,audit.cluster.bootstrap={audit:9092},live.enabled=true,deadLetters.enabled=true"
+	for config, want := range map[string]string{
+		`{}`: `":9464"]`,
+		`{"topic":"{topic}-dlt","rules":[{"topic":"failed"}]}`: `"--dlq-topic={topic}-dlt", "--dlq-topic=failed", "--dlq-topic=dlq.*"]`,
+	} {
+		out, diag, err := injected(t, "--show-only", "templates/live.yaml", "--set", base,
+			"--set-json", "deadLetters.config="+config)
+		if err != nil || !strings.Contains(out, want) {
+			t.Errorf("%s: got the error %v, want %s in\n%s%s", config, err, want, diag, out)
+		}
+	}
+}
+
 // TestMonitoring: Prometheus finds the port that sidecars and the page have, and gets all alerts.
 func TestMonitoring(t *testing.T) {
 	out, diag, err := injected(t, "--show-only", "templates/monitoring.yaml", "--set", "monitoring.enabled=true,monitoring.labels.release=stack")

@@ -673,6 +673,79 @@ tests:
       - alertname: DeadLettersOpen
         eval_time: 160m
         exp_alerts: []
+  - name: DeadLettersOpen lasts while one of two ackproxy live is down
+    interval: 1m
+    input_series:
+      - {series: 'ackproxy_fleet_oldest_open_dead_letter_timestamp_seconds{job="live",instance="a",group="g",topic="t"}', values: '0x70 stale'}
+      - {series: 'ackproxy_fleet_open_dead_letters{job="live",instance="a",group="g",topic="t"}', values: '1x70 stale'}
+      - {series: 'ackproxy_fleet_open_dead_letters_counted{job="live",instance="a"}', values: '1x70 stale'}
+      - {series: 'ackproxy_fleet_open_dead_letters_counted{job="live",instance="b"}', values: '1x100'}
+    promql_expr_test:
+      - expr: count by (group) (ALERTS{alertname="DeadLettersOpen", alertstate="firing"})
+        eval_time: 90m
+        exp_samples:
+          - {labels: '{group="g"}', value: 1}
+  - name: DeadLettersUnconfirmed fires after an hour, outlasts an outage of ackproxy live, and ends with the discard
+    interval: 1m
+    input_series:
+      - {series: 'ackproxy_fleet_oldest_unconfirmed_dead_letter_timestamp_seconds{instance="a",group="g",topic="t"}', values: '0x70 stale'}
+      - {series: 'ackproxy_fleet_unconfirmed_dead_letters{instance="a",group="g",topic="t"}', values: '3x70 stale'}
+      - {series: 'ackproxy_fleet_unconfirmed_dead_letters{instance="b",group="g",topic="t"}', values: '_x90 0x20'}
+    alert_rule_test:
+      - alertname: DeadLettersUnconfirmed
+        eval_time: 59m
+        exp_alerts: []
+      - alertname: DeadLettersUnconfirmed
+        eval_time: 65m
+        exp_alerts:
+          - exp_labels: {severity: ticket}
+            exp_annotations:
+              summary: 'Dead letters are unconfirmed or cannot be written, because the delivery limit of their group is not known'
+              action: 'Grant DescribeConfigs on the group and the cluster, or set group.delivery_limit. Then grant the DLQ topic, and settle what ackproxy dlq inspect --filter state=unconfirmed lists.'
+              runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#deadlettersunconfirmed
+      - alertname: DeadLettersUnconfirmed
+        eval_time: 85m
+        exp_alerts:
+          - exp_labels: {severity: ticket}
+            exp_annotations:
+              summary: 'Dead letters are unconfirmed or cannot be written, because the delivery limit of their group is not known'
+              action: 'Grant DescribeConfigs on the group and the cluster, or set group.delivery_limit. Then grant the DLQ topic, and settle what ackproxy dlq inspect --filter state=unconfirmed lists.'
+              runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#deadlettersunconfirmed
+      - alertname: DeadLettersUnconfirmed
+        eval_time: 95m
+        exp_alerts: []
+  - name: DeadLettersUnconfirmed is one ticket for denied and dropped dead letters of any proxies
+    interval: 1m
+    input_series:
+      - {series: 'ackproxy_dlq_uncertain_denied{instance="a"}', values: '0x9 4x9 0x100'}
+      - {series: 'ackproxy_dlq_uncertain_denied{instance="b"}', values: '0x9 2x9 0x100'}
+      - {series: 'ackproxy_dlq_uncertain_dropped_total{instance="a"}', values: '0x39 5x80'}
+    alert_rule_test:
+      - alertname: DeadLettersUnconfirmed
+        eval_time: 5m
+        exp_alerts: []
+      - alertname: DeadLettersUnconfirmed
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {severity: ticket}
+            exp_annotations:
+              summary: 'Dead letters are unconfirmed or cannot be written, because the delivery limit of their group is not known'
+              action: 'Grant DescribeConfigs on the group and the cluster, or set group.delivery_limit. Then grant the DLQ topic, and settle what ackproxy dlq inspect --filter state=unconfirmed lists.'
+              runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#deadlettersunconfirmed
+      - alertname: DeadLettersUnconfirmed
+        eval_time: 30m
+        exp_alerts: []
+      - alertname: DeadLettersUnconfirmed
+        eval_time: 45m
+        exp_alerts:
+          - exp_labels: {severity: ticket}
+            exp_annotations:
+              summary: 'Dead letters are unconfirmed or cannot be written, because the delivery limit of their group is not known'
+              action: 'Grant DescribeConfigs on the group and the cluster, or set group.delivery_limit. Then grant the DLQ topic, and settle what ackproxy dlq inspect --filter state=unconfirmed lists.'
+              runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#deadlettersunconfirmed
+      - alertname: DeadLettersUnconfirmed
+        eval_time: 110m
+        exp_alerts: []
   - name: DeadLettersOpen is quiet while each dead letter is handled within an hour
     interval: 1m
     input_series:

@@ -18,6 +18,10 @@ import (
 	"github.com/ackproxy/ackproxy/policy/dlq/internal/history"
 )
 
+// accessCheckInterval is how soon a change to the ACLs of a missing topic shows. Brokers log every refusal, so it is
+// longer than the time between two counts.
+const accessCheckInterval = time.Minute
+
 // OpenCounter counts the open dead letters of a cluster: those whose record was neither replayed, discarded nor
 // accepted later. Each Count reads only the new dead letters. Set the fields before the first call, and call Close.
 // It is not safe for concurrent use.
@@ -27,6 +31,10 @@ type OpenCounter struct {
 	SelectsGroup func(group string) bool // nil selects all
 	// ConfiguredLimit decides about uncertain dead letters if the brokers do not tell a group's limit. It may be nil.
 	ConfiguredLimit ConfiguredLimit
+	// MaxLetters is the number of dead letters after which one Count fetches no more. 0 means no limit.
+	MaxLetters int
+	// IdleTimeout is how long Count waits for the brokers while nothing arrives. 0 means no limit.
+	IdleTimeout time.Duration
 
 	client  *kafkaread.Client
 	catalog *catalog
@@ -37,7 +45,9 @@ type OpenCounter struct {
 	open       map[groupPartition]*openLetters
 	isHidden   map[string]bool // by expected topic: whether the user may not see it
 
-	hasNewEvidence bool // a record since the last count may change the state of earlier dead letters
+	isHiddenSince  time.Time // when isHidden was last emptied
+	lettersRead    int       // by the current Count
+	hasNewEvidence bool      // a record since the last count may change the state of earlier dead letters
 }
 
 type dlqPartition struct {
@@ -68,7 +78,7 @@ type OpenCounts struct {
 	Topics []string    // the dead-letter topics that were found
 	// Denied has the dead-letter topics that the user may not read. The brokers also refuse names that do not exist.
 	Denied []string
-	// IsCut says that the time has run out, so that there may be more open dead letters.
+	// IsCut says that MaxLetters or IdleTimeout was reached, so that there may be more open dead letters.
 	IsCut bool
 }
 
@@ -80,57 +90,51 @@ func (c *OpenCounter) Close() {
 }
 
 // Count brings the counts up to date. expected has names of dead-letter topics that may exist. These are read first,
-// and Count tells whether the brokers hide them. It reads no more dead letters from readUntil on, unless that is zero.
-// After an error, nothing is known.
-func (c *OpenCounter) Count(ctx context.Context, expected []string, readUntil time.Time) (OpenCounts, error) {
+// and Count tells whether the brokers hide them. After an error, nothing is known.
+func (c *OpenCounter) Count(ctx context.Context, expected []string) (OpenCounts, error) {
 	if err := c.connect(); err != nil {
 		return OpenCounts{}, err
 	}
 
-	topics, err := kadm.NewClient(c.client.Client).ListTopics(ctx)
-	if err != nil {
-		return OpenCounts{}, fmt.Errorf("list the topics: %w", err)
-	}
-	c.catalog.setTopics(topics)
-
 	var result OpenCounts
-	if result.Denied, err = c.findHiddenTopics(ctx, expected, topics); err != nil {
-		return OpenCounts{}, err
-	}
-
-	names := slices.DeleteFunc(topics.Names(), func(name string) bool {
-		return name == history.Topic || !c.IsDLQTopic(name)
+	var found foundTopics
+	err := runUntilIdle(ctx, c.IdleTimeout, func(ctx context.Context, onProgress func()) (err error) {
+		found, err = c.findTopics(ctx, expected, onProgress)
+		return err
 	})
-	result.Topics = names
-	unread, err := c.followTopics(ctx, topics, names)
 	if err != nil {
 		return OpenCounts{}, err
 	}
-	isUnreadable, err := findUnreadableTopics(ctx, c.client.Client, slices.Collect(maps.Keys(unread)))
-	if err != nil {
-		return OpenCounts{}, fmt.Errorf("describe the dead-letter topics: %w", err)
-	}
+	topics := found.all
+	result.Topics = found.names
+	result.Denied = found.hidden
 
-	// The expected topics get their history before other teams' dead letters use up the time.
+	// The expected topics come first, so that other teams' dead letters do not use up MaxLetters.
+	c.lettersRead = 0
 	for _, isExpected := range []bool{true, false} {
-		for name, ends := range unread {
-			if slices.Contains(expected, name) != isExpected {
+		for name, ends := range found.unread {
+			if slices.Contains(expected, name) != isExpected || result.IsCut {
 				continue
 			}
 
 			err := error(kerr.TopicAuthorizationFailed)
-			if !isUnreadable[name] {
-				err = c.readTopic(ctx, name, topics[name].ID, ends, readUntil)
+			if !found.isUnreadable[name] {
+				err = runUntilIdle(ctx, c.IdleTimeout, func(ctx context.Context, onProgress func()) error {
+					return c.readTopic(ctx, name, topics[name].ID, ends, onProgress)
+				})
 			}
 			if err := result.addReadError(name, err); err != nil {
 				return OpenCounts{}, err
 			}
 		}
+	}
 
-		// after the dead letters, so that none is called open whose entry exists
-		if err := c.readNewHistory(ctx, topics[history.Topic].ID); err != nil {
-			return OpenCounts{}, err
-		}
+	// after the dead letters, so that none is called open whose entry exists
+	err = runUntilIdle(ctx, c.IdleTimeout, func(ctx context.Context, onProgress func()) error {
+		return c.readNewHistory(ctx, topics[history.Topic].ID, onProgress)
+	})
+	if err != nil {
+		return OpenCounts{}, err
 	}
 
 	// A user who reads the expected topics is not meant to read other teams' topics.
@@ -139,7 +143,11 @@ func (c *OpenCounter) Count(ctx context.Context, expected []string, readUntil ti
 		result.Denied = slices.DeleteFunc(result.Denied, func(name string) bool { return !slices.Contains(expected, name) })
 	}
 
-	hasChanged, err := c.catalog.limits.readFromBrokers(ctx, c.client.Client)
+	hasChanged := false
+	err = runUntilIdle(ctx, c.IdleTimeout, func(ctx context.Context, _ func()) (err error) {
+		hasChanged, err = c.catalog.limits.readFromBrokers(ctx, c.client.Client)
+		return err
+	})
 	if hasChanged || c.hasNewEvidence {
 		c.hasNewEvidence = false
 		c.markAllChanged()
@@ -152,12 +160,52 @@ func (c *OpenCounter) Count(ctx context.Context, expected []string, readUntil ti
 	return result, nil
 }
 
+// foundTopics is what the brokers say about the topics before any is read.
+type foundTopics struct {
+	all          kadm.TopicDetails
+	names        []string           // of the dead-letter topics
+	hidden       []string           // the expected topics that the user may not see
+	unread       kadm.ListedOffsets // the ends of the topics that have new dead letters
+	isUnreadable map[string]bool    // for those in unread
+}
+
+func (c *OpenCounter) findTopics(
+	ctx context.Context,
+	expected []string,
+	onProgress func(),
+) (found foundTopics, err error) {
+	if found.all, err = kadm.NewClient(c.client.Client).ListTopics(ctx); err != nil {
+		return foundTopics{}, fmt.Errorf("list the topics: %w", err)
+	}
+	c.catalog.setTopics(found.all)
+	onProgress()
+
+	if found.hidden, err = c.findHiddenTopics(ctx, expected, found.all); err != nil {
+		return foundTopics{}, err
+	}
+	onProgress()
+
+	found.names = slices.DeleteFunc(found.all.Names(), func(name string) bool {
+		return name == history.Topic || !c.IsDLQTopic(name)
+	})
+	if found.unread, err = c.followTopics(ctx, found.all, found.names); err != nil {
+		return foundTopics{}, err
+	}
+	onProgress()
+
+	found.isUnreadable, err = findUnreadableTopics(ctx, c.client.Client, slices.Collect(maps.Keys(found.unread)))
+	if err != nil {
+		return foundTopics{}, fmt.Errorf("describe the dead-letter topics: %w", err)
+	}
+	return found, nil
+}
+
 // addReadError notes why a topic was not read to its end. It returns an error after which nothing is known.
 func (r *OpenCounts) addReadError(topic string, err error) error {
 	switch {
 	case errors.Is(err, kerr.TopicAuthorizationFailed):
 		r.Denied = append(r.Denied, topic)
-	case errors.Is(err, errTimeIsUp):
+	case errors.Is(err, errTooManyLetters), errors.Is(err, errIdle):
 		r.IsCut = true
 	case err != nil:
 		return fmt.Errorf("read %s: %w", topic, err)
@@ -180,12 +228,17 @@ func (c *OpenCounter) connect() (err error) {
 	return err
 }
 
-// findHiddenTopics asks for each name once, because brokers log every refusal.
+// findHiddenTopics asks for each name once in accessCheckInterval.
 func (c *OpenCounter) findHiddenTopics(
 	ctx context.Context,
 	expected []string,
 	visible kadm.TopicDetails,
 ) (hidden []string, err error) {
+	if time.Since(c.isHiddenSince) >= accessCheckInterval {
+		clear(c.isHidden)
+		c.isHiddenSince = time.Now()
+	}
+
 	unchecked := slices.DeleteFunc(slices.Clone(expected), func(name string) bool {
 		_, isChecked := c.isHidden[name]
 		return isChecked || visible.Has(name)
@@ -242,7 +295,7 @@ func (c *OpenCounter) followTopics(
 	return unread, nil
 }
 
-var errTimeIsUp = errors.New("the time for reading is up")
+var errTooManyLetters = errors.New("the limit on dead letters is reached")
 
 // followPartition applies the present offsets of a partition.
 func (c *OpenCounter) followPartition(key dlqPartition, start, end int64) {
@@ -282,29 +335,25 @@ func (c *OpenCounter) readTopic(
 	name string,
 	id kadm.TopicID,
 	ends map[int32]kadm.ListedOffset,
-	readUntil time.Time,
+	onProgress func(),
 ) (err error) {
-	isTimeUp := func() bool { return !readUntil.IsZero() && time.Now().After(readUntil) }
 	var topic *kafkaread.Topic
 	for partition, end := range ends {
 		followed := c.partitions[dlqPartition{topicID: id, partition: partition}]
 		if followed.next >= end.Offset {
 			continue
 		}
-		if topic == nil && !isTimeUp() {
+		if topic == nil {
 			if topic, err = c.client.Describe(ctx, name); err != nil {
 				return err
 			}
-		}
-		if isTimeUp() {
-			return errTimeIsUp
 		}
 
 		cursor := newReadCommittedCursor(c.client, topic, partition, followed.next, end.Offset)
 		cursor.MaxBytes = kafkaread.DefaultMaxBytes // large fetches would take more memory than the counts
 		for cursor.Next < cursor.End {
-			if isTimeUp() {
-				return errTimeIsUp
+			if c.MaxLetters > 0 && c.lettersRead >= c.MaxLetters {
+				return errTooManyLetters
 			}
 			records, err := cursor.Read(ctx)
 			if err != nil {
@@ -312,6 +361,10 @@ func (c *OpenCounter) readTopic(
 			}
 			for _, record := range records {
 				c.addLetter(record, followed)
+			}
+			c.lettersRead += len(records)
+			if cursor.Next > followed.next {
+				onProgress()
 			}
 			followed.next = cursor.Next
 		}
@@ -348,7 +401,7 @@ func (c *OpenCounter) addLetter(record *kgo.Record, followed *followedPartition)
 
 // readNewHistory reads up to an open transaction, because a redrive's entries count only after its commit. topicID is
 // zero if the history is missing or hidden.
-func (c *OpenCounter) readNewHistory(ctx context.Context, topicID kadm.TopicID) error {
+func (c *OpenCounter) readNewHistory(ctx context.Context, topicID kadm.TopicID, onProgress func()) error {
 	if len(c.open) == 0 {
 		return nil
 	}
@@ -378,6 +431,7 @@ func (c *OpenCounter) readNewHistory(ctx context.Context, topicID kadm.TopicID) 
 		}
 	}()
 	return c.history.readUntilOffset(ctx, ends[0], otherCommitTimeout, func(entry *history.Entry) {
+		onProgress()
 		if entry.Kind != history.Copies && c.catalog.keeps(entry) {
 			entry.User = ""
 			entry.Note = ""

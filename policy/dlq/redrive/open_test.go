@@ -58,7 +58,7 @@ func (r *openRig) filter(terms ...string) Filter {
 
 func (r *openRig) counted() map[string]int64 {
 	r.t.Helper()
-	result, err := r.counter.Count(r.t.Context(), nil, time.Time{})
+	result, err := r.counter.Count(r.t.Context(), nil)
 	r.check(err)
 	counts := map[string]int64{}
 	for _, count := range result.Counts {
@@ -315,18 +315,53 @@ func TestCounterFindsNewTopicsAndForgetsDeletedOnes(t *testing.T) {
 	_, err = admin.DeleteTopic(t.Context(), "dlq.later")
 	r.check(err)
 	testkit.Eventually(t, "none after the deletion", func() bool {
-		result, err := r.counter.Count(t.Context(), nil, time.Time{})
+		result, err := r.counter.Count(t.Context(), nil)
 		return err == nil && len(result.Counts) == 1 && result.Counts[0].Open == 0
 	})
 }
 
-func TestCounterWithoutTimeSaysSo(t *testing.T) {
+func TestCounterAtItsLimitSaysSo(t *testing.T) {
 	r := newOpenRig(t)
-	put(t, r.client, r.letter("billing", 0, letter.Full))
-	if result, err := r.counter.Count(t.Context(), nil, time.Now()); err != nil || !result.IsCut {
-		t.Errorf("got %+v, %v; want it cut", result, err)
+	_, err := kadm.NewClient(r.client).CreateTopic(t.Context(), 1, 1, nil, "dlq.second")
+	r.check(err)
+	second := r.letter("billing", 1, letter.Full)
+	second.Topic = "dlq.second"
+	put(t, r.client, r.letter("billing", 0, letter.Full), second)
+
+	r.counter.MaxLetters = 1
+	result, err := r.counter.Count(t.Context(), nil)
+	if err != nil || !result.IsCut || len(result.Counts) != 1 || result.Counts[0].Open != 1 {
+		t.Errorf("got %+v, %v; want it cut after 1", result, err)
 	}
-	r.wantOpen(map[string]int64{"billing": 1})
+	r.wantOpen(map[string]int64{"billing": 2})
+}
+
+func TestCounterNoticesThatAccessWasGranted(t *testing.T) {
+	r := newOpenRig(t)
+	var isGranted atomic.Bool
+	r.cluster.ControlKey(kmsg.Metadata.Int16(), func(request kmsg.Request) (kmsg.Response, error, bool) {
+		r.cluster.KeepControl()
+		topics := request.(*kmsg.MetadataRequest).Topics
+		if isGranted.Load() || len(topics) != 1 || topics[0].Topic == nil || *topics[0].Topic != "dlq.new" {
+			return nil, nil, false
+		}
+		response := request.ResponseKind().(*kmsg.MetadataResponse)
+		response.Topics = []kmsg.MetadataResponseTopic{{Topic: topics[0].Topic, ErrorCode: kerr.TopicAuthorizationFailed.Code}}
+		return response, nil, true
+	})
+	wantDenied := func(when string, want int) {
+		t.Helper()
+		if result, err := r.counter.Count(t.Context(), []string{"dlq.new"}); err != nil || len(result.Denied) != want {
+			t.Errorf("%s: got %+v, %v; want %d denied topics", when, result, err, want)
+		}
+	}
+
+	wantDenied("without the ACL", 1)
+	isGranted.Store(true)
+	r.counter.isHiddenSince = time.Now().Add(time.Hour)
+	wantDenied("before the next check", 1)
+	r.counter.isHiddenSince = time.Now().Add(-accessCheckInterval)
+	wantDenied("after the next check", 0)
 }
 
 func TestCounterWithoutTheHistoryGivesNoNumber(t *testing.T) {
@@ -343,7 +378,7 @@ func TestCounterWithoutTheHistoryGivesNoNumber(t *testing.T) {
 		return response, nil, true
 	})
 
-	result, err := r.counter.Count(t.Context(), nil, time.Time{})
+	result, err := r.counter.Count(t.Context(), nil)
 	if err == nil || !strings.Contains(err.Error(), HistoryTopic) || len(result.Counts) > 0 {
 		t.Errorf("got %+v, %v; want no count, and the topic in the error", result, err)
 	}

@@ -69,7 +69,7 @@ func (r *openRig) wantStates(open, unconfirmed int) {
 	r.t.Helper()
 	counter := &OpenCounter{Client: r.opts, IsDLQTopic: r.counter.IsDLQTopic, ConfiguredLimit: r.configured}
 	defer counter.Close()
-	counts, err := counter.Count(r.t.Context(), nil, time.Time{})
+	counts, err := counter.Count(r.t.Context(), nil)
 	r.check(err)
 
 	var summary Summary

@@ -7,6 +7,6 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	countTimeout = clitest.Timeout
+	countLimits.IdleTimeout = clitest.Timeout
 	clitest.Main(m, New)
 }

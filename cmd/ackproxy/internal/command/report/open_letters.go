@@ -1,9 +1,9 @@
 package report
 
 import (
-	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -13,19 +13,19 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/view/openletters"
 	"github.com/ackproxy/ackproxy/internal/inspect/findings"
-	"github.com/ackproxy/ackproxy/internal/inspect/triage"
 	"github.com/ackproxy/ackproxy/internal/util/english"
 	"github.com/ackproxy/ackproxy/policy/dlq/redrive"
 )
 
-// countTimeout limits the count of open dead letters. The last third is for their history. Tests on a busy machine
-// raise it.
-var countTimeout = 2 * time.Second
+// countLimits bound the count of open dead letters. Tests on a busy machine raise the timeout.
+var countLimits = openletters.Limits{MaxLetters: 250_000, IdleTimeout: 5 * time.Second}
 
 // openDeadLetters is a fact beside the checks. It does not depend on the period.
 type openDeadLetters struct {
 	openletters.Result
 	Command string `json:"command,omitempty"` // for a shell; it lists them
+	// UnconfirmedCommand lists the unconfirmed dead letters.
+	UnconfirmedCommand string `json:"unconfirmed_command,omitempty"`
 }
 
 // countOpenDeadLetters returns nil if there is nothing to say.
@@ -41,7 +41,8 @@ func (o *options) countOpenDeadLetters(cmd *cobra.Command, d *document, log *ana
 	var counter *openletters.Counter
 	clusters, err := o.from.DeadLetterClusters(cmd, *o.source)
 	if err == nil {
-		counter, err = openletters.New(clusters, func(group string) bool { return o.group == "" || group == o.group })
+		selectsGroup := func(group string) bool { return o.group == "" || group == o.group }
+		counter, err = openletters.New(clusters, selectsGroup, countLimits)
 	}
 	if err != nil {
 		return newUnknownCount(err.Error())
@@ -53,9 +54,7 @@ func (o *options) countOpenDeadLetters(cmd *cobra.Command, d *document, log *ana
 		shown = append(shown, openletters.GroupTopic{Group: t.Group, Topic: t.Topic})
 	}
 
-	ctx, cancel := context.WithTimeout(cli.ContextOf(cmd), countTimeout)
-	defer cancel()
-	open := &openDeadLetters{Result: counter.Count(ctx, shown, time.Now().Add(countTimeout*2/3))}
+	open := &openDeadLetters{Result: counter.Count(cli.ContextOf(cmd), shown)}
 	if len(open.Topics) == 0 && open.Problem == "" {
 		if cmd.Flags().Changed("dlq-topic") {
 			return newUnknownCount("no topic matches --dlq-topic")
@@ -65,7 +64,10 @@ func (o *options) countOpenDeadLetters(cmd *cobra.Command, d *document, log *ana
 
 	open.Counts = slices.DeleteFunc(open.Counts, func(c redrive.OpenCount) bool { return !o.showsCount(d, &c) })
 	if total, _ := open.Sum(); total > 0 {
-		open.Command = o.commandForOpenDeadLetters(cmd, &open.Result)
+		open.Command = o.commandForDeadLetters(cmd, &open.Result, "open")
+	}
+	if total, _ := open.SumUnconfirmed(); total > 0 {
+		open.UnconfirmedCommand = o.commandForDeadLetters(cmd, &open.Result, "unconfirmed")
 	}
 	return open
 }
@@ -82,24 +84,14 @@ func (o *options) explainUncountedDeadLetters() *openDeadLetters {
 	return newUnknownCount("add -c with the proxy's configuration, or --bootstrap-server")
 }
 
-// showsCount selects the groups of the report. A report without any group has all that its flags select. Dead letters
-// without a group go with their topic.
+// showsCount applies --topic, which may be a topic's id. The groups of the report select nothing: the events of the
+// period lack a group that was renamed or deleted, or has been idle since a restart.
 func (o *options) showsCount(d *document, c *redrive.OpenCount) bool {
 	isShownTopic := slices.ContainsFunc(d.Topics, func(t findings.Topic) bool { return t.Topic == c.Topic })
-	switch {
-	case o.topic != "" && o.topic != c.Topic && !isShownTopic:
-		return false
-	case o.group != "":
-		return c.Group == o.group
-	case len(d.Groups) == 0:
-		return true
-	case c.Group == "":
-		return isShownTopic
-	}
-	return slices.ContainsFunc(d.Groups, func(g triage.Group) bool { return g.Group == c.Group })
+	return o.topic == "" || o.topic == c.Topic || isShownTopic
 }
 
-func (o *options) commandForOpenDeadLetters(cmd *cobra.Command, open *openletters.Result) string {
+func (o *options) commandForDeadLetters(cmd *cobra.Command, open *openletters.Result, state string) string {
 	args := slices.Concat([]string{"dlq", "inspect"}, cli.ConnectionFlags(cmd, "config", "from", "upstream", "source"))
 	if cmd.Flags().Changed("dlq-topic") {
 		for _, topic := range open.Topics {
@@ -107,7 +99,7 @@ func (o *options) commandForOpenDeadLetters(cmd *cobra.Command, open *openletter
 		}
 	}
 
-	args = append(args, "--filter", "state=open")
+	args = append(args, "--filter", "state="+state)
 	if o.group != "" {
 		args = append(args, "--filter", suggest.Filter("group", o.group))
 	}
@@ -123,18 +115,48 @@ func (p *printer) printOpenDeadLetters(open *openDeadLetters) {
 	}
 
 	total, oldest := open.Sum()
+	unconfirmed, oldestUnconfirmed := open.SumUnconfirmed()
 	switch {
-	case total == 0 && open.Problem != "":
+	case total+unconfirmed == 0 && open.Problem != "":
 		p.printWrapped(term.Plain, "", "", "Open dead letters were not counted: "+term.Visible(open.Problem)+".")
 		return
-	case total == 0:
+	case total+unconfirmed == 0:
 		p.printWrapped(term.Plain, "", "", "No dead letter is open in the DLQ topics.")
 		return
 	}
 
+	var sentences []string
+	if total > 0 {
+		subject := open.describeCount(func(c redrive.OpenCount) int64 { return c.Open })
+		sentences = append(sentences, fmt.Sprintf("%s open: neither replayed nor discarded. The oldest is from %s ago.",
+			subject, formatAge(time.Since(oldest))))
+	}
+	if unconfirmed > 0 {
+		subject := open.describeCount(func(c redrive.OpenCount) int64 { return c.Unconfirmed })
+		sentences = append(sentences, fmt.Sprintf("%s unconfirmed: %s may have been delivered again. "+
+			"The oldest is from %s ago.",
+			subject, english.OneOrMany(unconfirmed, "its record", "their records"),
+			formatAge(time.Since(oldestUnconfirmed))))
+	}
+	if open.Problem != "" {
+		sentences = append(sentences, "There may be more: "+term.Visible(open.Problem)+".")
+	}
+
+	p.printWrapped(term.Yellow, "", "", strings.Join(sentences, " "))
+	for _, command := range []string{open.Command, open.UnconfirmedCommand} {
+		if command != "" {
+			p.printCommand("List", command)
+		}
+	}
+}
+
+// describeCount begins a sentence about the dead letters in one state, as in `2 dead letters of group "billing" are`.
+func (open *openDeadLetters) describeCount(inState func(redrive.OpenCount) int64) string {
+	var total int64
 	groups := map[string]bool{}
 	for _, count := range open.Counts {
-		if count.Open > 0 && count.Group != "" {
+		total += inState(count)
+		if inState(count) > 0 && count.Group != "" {
 			groups[count.Group] = true
 		}
 	}
@@ -146,14 +168,7 @@ func (p *printer) printOpenDeadLetters(open *openDeadLetters) {
 	if len(groups) > 0 {
 		text += " of " + joinFirstNames("group", groups)
 	}
-	text += fmt.Sprintf(" %s open: neither replayed nor discarded. The oldest is from %s ago.",
-		english.OneOrMany(total, "is", "are"), formatAge(time.Since(oldest)))
-	if open.Problem != "" {
-		text += " There may be more: " + term.Visible(open.Problem) + "."
-	}
-
-	p.printWrapped(term.Yellow, "", "", text)
-	p.printCommand("List", open.Command)
+	return text + english.OneOrMany(total, " is", " are")
 }
 
 func formatAge(age time.Duration) string {

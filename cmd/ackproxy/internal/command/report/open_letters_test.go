@@ -24,10 +24,16 @@ func TestOpenDeadLettersOfAnyAge(t *testing.T) {
 	}
 	defer client.Close()
 
+	isUncertain := false
 	put := func(topic, group string, offset int64) {
 		l := letter.Letter{
 			Group: group, Topic: "orders", TopicID: codec.UUID{1}, Offset: offset, Reason: letter.ClientReject,
 			Payload: letter.Omitted, Time: time.Now().Add(-170 * time.Hour),
+		}
+		if isUncertain {
+			l.Reason = letter.ReleaseAtLimit
+			l.LimitUnknown = true
+			l.DeliveryCount = 2
 		}
 		record := &kgo.Record{Topic: topic}
 		for _, h := range l.Headers(letter.KIP1191) {
@@ -40,7 +46,7 @@ func TestOpenDeadLettersOfAnyAge(t *testing.T) {
 	put("dlq.orders", "billing", 0)
 	put("dlq.orders", "billing", 0)
 	put("dlq.orders", "billing", 1)
-	put("dlq.orders", "not-shown", 2)
+	put("dlq.orders", "renamed", 2)
 	put("orders-dlt", "billing", 3)
 
 	want := func(flags string, texts ...string) {
@@ -53,7 +59,9 @@ func TestOpenDeadLettersOfAnyAge(t *testing.T) {
 			}
 		}
 	}
-	want("", `2 dead letters of group "billing" are open`, "from 7 days ago", "ackproxy dlq inspect", "state=open")
+	want("", `3 dead letters of groups "billing" and "renamed" are open`)
+	want("--group renamed", `1 dead letter of group "renamed" is open`)
+	want("--group billing", `2 dead letters of group "billing" are open`, "from 7 days ago", "ackproxy dlq inspect", "state=open")
 	want("-o json", `"counts":[{"group":"billing","topic":"orders","open":2,`)
 	want("--dlq-topic {topic}-dlt", `1 dead letter of group "billing" is open`, "--topic orders-dlt")
 
@@ -62,4 +70,11 @@ func TestOpenDeadLettersOfAnyAge(t *testing.T) {
 	}
 	want("", "No dead letter is open in the DLQ topics.")
 	want("--dlq-topic dlq-{topic}", "were not counted: no topic matches")
+
+	isUncertain = true
+	put("dlq.orders", "billing", 4)
+	want("", `1 dead letter of group "billing" is unconfirmed`, "state=unconfirmed")
+	want("-o json", `"open":0,"unconfirmed":1,`, `"unconfirmed_command":`)
+	put("orders-dlt", "billing", 5)
+	want("--dlq-topic {topic}-dlt", `1 dead letter of group "billing" is open`, `"billing" is unconfirmed`)
 }

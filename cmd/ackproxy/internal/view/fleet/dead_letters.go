@@ -27,10 +27,16 @@ var (
 	countedDesc = registerDesc("open_dead_letters_counted",
 		"1 while the count of open dead letters is current, and no DLQ topic is known to be missing from it. Otherwise 0.")
 	openDesc = registerDesc("open_dead_letters",
-		"Records whose dead letter is neither replayed, discarded nor accepted later. Absent if there has been no dead letter, and while the number is unknown.",
+		"Records whose dead letter is neither replayed, discarded nor accepted later, without the unconfirmed ones. Absent if there has been no dead letter, and while the number is unknown.",
 		"group", "topic")
 	oldestOpenDesc = registerDesc("oldest_open_dead_letter_timestamp_seconds",
 		"When the oldest open dead letter was written, in seconds since 1970. Absent if there is none, and while that is unknown.",
+		"group", "topic")
+	unconfirmedDesc = registerDesc("unconfirmed_dead_letters",
+		"Records with a dead letter that may have been delivered again, so that they do not count as open. Absent if there has been no dead letter, and while the number is unknown.",
+		"group", "topic")
+	oldestUnconfirmedDesc = registerDesc("oldest_unconfirmed_dead_letter_timestamp_seconds",
+		"When the oldest unconfirmed dead letter was written, in seconds since 1970. Absent if there is none, and while that is unknown.",
 		"group", "topic")
 )
 
@@ -72,7 +78,7 @@ func (w *deadLetterWatcher) ofGroup(group string) live.OpenDeadLetters {
 
 // WatchDeadLetters counts the open dead letters of the selected groups, until ctx is cancelled.
 func (p *Page) WatchDeadLetters(ctx context.Context, clusters []openletters.Cluster, warn source.Warn) {
-	counter, err := openletters.New(clusters, p.groups.matches)
+	counter, err := openletters.New(clusters, p.groups.matches, openletters.Limits{})
 	if err != nil {
 		warn("open dead letters are not counted: " + err.Error())
 		return
@@ -84,7 +90,7 @@ func (p *Page) WatchDeadLetters(ctx context.Context, clusters []openletters.Clus
 	for {
 		result := openletters.Result{Problem: "an internal error"}
 		bugs.Guard("the count of open dead letters", func() {
-			result = counter.Count(ctx, p.topicsOfGroups(), time.Time{})
+			result = counter.Count(ctx, p.topicsOfGroups())
 		})
 		if ctx.Err() != nil {
 			return
@@ -126,16 +132,28 @@ func (p *Page) collectOpenDeadLetters(out chan<- prometheus.Metric) {
 		return
 	}
 
-	open := gauges{}
-	oldest := gauges{}
+	open := newLetterGauges()
+	unconfirmed := newLetterGauges()
 	for _, count := range result.Counts {
 		labels := labelValues{optionalLabel(count.Group), metriclabel.Of(count.Topic)}
-		open[labels] += float64(count.Open)
-		seconds := float64(count.Oldest.Unix())
-		if earlier, isSet := oldest[labels]; count.Open > 0 && (!isSet || seconds < earlier) {
-			oldest[labels] = seconds
-		}
+		open.add(labels, count.Open, count.Oldest)
+		unconfirmed.add(labels, count.Unconfirmed, count.OldestUnconfirmed)
 	}
-	open.emitMetrics(out, openDesc, 2)
-	oldest.emitMetrics(out, oldestOpenDesc, 2)
+	open.records.emitMetrics(out, openDesc, 2)
+	open.oldest.emitMetrics(out, oldestOpenDesc, 2)
+	unconfirmed.records.emitMetrics(out, unconfirmedDesc, 2)
+	unconfirmed.oldest.emitMetrics(out, oldestUnconfirmedDesc, 2)
+}
+
+// letterGauges has the metrics of the dead letters in one state.
+type letterGauges struct{ records, oldest gauges }
+
+func newLetterGauges() letterGauges { return letterGauges{records: gauges{}, oldest: gauges{}} }
+
+func (g letterGauges) add(labels labelValues, records int64, oldest time.Time) {
+	g.records[labels] += float64(records)
+	seconds := float64(oldest.Unix())
+	if earlier, isSet := g.oldest[labels]; records > 0 && (!isSet || seconds < earlier) {
+		g.oldest[labels] = seconds
+	}
 }

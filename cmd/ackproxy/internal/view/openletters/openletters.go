@@ -48,6 +48,15 @@ func (r *Result) Sum() (open int64, oldest time.Time) {
 	return open, oldest
 }
 
+// SumUnconfirmed is Sum for the unconfirmed dead letters.
+func (r *Result) SumUnconfirmed() (unconfirmed int64, oldest time.Time) {
+	for _, count := range r.Counts {
+		unconfirmed += count.Unconfirmed
+		oldest = earliest(oldest, count.OldestUnconfirmed)
+	}
+	return unconfirmed, oldest
+}
+
 func earliest(a, b time.Time) time.Time {
 	if a.IsZero() || (!b.IsZero() && b.Before(a)) {
 		return b
@@ -61,8 +70,14 @@ type Counter struct {
 	counters []*redrive.OpenCounter
 }
 
+// Limits bound one Count in each cluster, as in redrive.OpenCounter. The zero value has no limit.
+type Limits struct {
+	MaxLetters  int
+	IdleTimeout time.Duration
+}
+
 // New connects to nothing yet. selectsGroup may be nil.
-func New(clusters []Cluster, selectsGroup func(string) bool) (*Counter, error) {
+func New(clusters []Cluster, selectsGroup func(string) bool, limits Limits) (*Counter, error) {
 	c := &Counter{clusters: clusters}
 	for _, cluster := range clusters {
 		options, err := cluster.Options("ackproxy-reader")
@@ -73,6 +88,8 @@ func New(clusters []Cluster, selectsGroup func(string) bool) (*Counter, error) {
 			Client:          options,
 			SelectsGroup:    selectsGroup,
 			ConfiguredLimit: cluster.ConfiguredLimit,
+			MaxLetters:      limits.MaxLetters,
+			IdleTimeout:     limits.IdleTimeout,
 			IsDLQTopic: func(topic string) bool {
 				return slices.ContainsFunc(cluster.Schemes, func(s dlqname.Scheme) bool { return s.Matches(topic) })
 			},
@@ -88,14 +105,14 @@ func (c *Counter) Close() {
 	}
 }
 
-// Count reads what is new. known has the topics whose dead-letter topics the user should be able to see. It reads no
-// more dead letters from readUntil on, unless that is zero. If a cluster fails, the result has no count at all.
-func (c *Counter) Count(ctx context.Context, known []GroupTopic, readUntil time.Time) Result {
+// Count reads what is new. known has the topics whose dead-letter topics the user should be able to see. If a
+// cluster fails, the result has no count at all.
+func (c *Counter) Count(ctx context.Context, known []GroupTopic) Result {
 	result := Result{Counts: []redrive.OpenCount{}}
 	sums := map[GroupTopic]redrive.OpenCount{}
 	var denied []string
 	for i, counter := range c.counters {
-		counts, err := counter.Count(ctx, c.clusters[i].expectedTopics(known), readUntil)
+		counts, err := counter.Count(ctx, c.clusters[i].expectedTopics(known))
 		if errors.Is(err, context.DeadlineExceeded) {
 			return Result{Counts: result.Counts, Problem: "the brokers have not sent them, and their history, in time"}
 		}
@@ -106,7 +123,7 @@ func (c *Counter) Count(ctx context.Context, known []GroupTopic, readUntil time.
 		result.Topics = append(result.Topics, counts.Topics...)
 		denied = append(denied, counts.Denied...)
 		if counts.IsCut {
-			result.Problem = "there was no time to read all dead letters"
+			result.Problem = "the dead letters are too many to read, or the brokers have stopped sending them"
 		}
 		for _, count := range counts.Counts {
 			key := GroupTopic{Group: count.Group, Topic: count.Topic}
