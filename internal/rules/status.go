@@ -19,7 +19,26 @@ func (p *Policy) Status() proxystatus.RuleSet {
 	for i := range set.Rules {
 		r := &set.Rules[i]
 		if pattern.MatchesAny(r.Match.Proxy, p.options.Instance) && !r.Expired() {
-			status.InForce = append(status.InForce, proxystatus.Rule{Name: r.Name, DryRun: p.IsDry(r), Note: r.Note})
+			status.InForce = append(status.InForce, p.ruleStatus(set, r))
+		}
+	}
+	return status
+}
+
+func (p *Policy) ruleStatus(set *Set, r *Rule) proxystatus.Rule {
+	status := proxystatus.Rule{Name: r.Name, DryRun: p.IsDry(r), Note: r.Note}
+	for _, f := range set.fetchRules {
+		isForAllMembers := (f.limit.AllMembers || f.limit.AnyMember) && matchesEverything(f.Match.Proxy)
+		if f.Name != r.Name || !f.limit.IsPause() || !isForAllMembers {
+			continue
+		}
+
+		status.Until = f.limit.Until
+		for _, group := range f.Match.Group {
+			status.Pauses = append(status.Pauses, string(group))
+		}
+		if len(status.Pauses) == 0 {
+			status.Pauses = []string{"*"}
 		}
 	}
 	return status

@@ -269,7 +269,18 @@ func (b *backlog) newUnfetchedTopicFinding(v *ledger.View) Finding {
 		f.Advice = "Only reading the topic can tell a marker from a record. " +
 			"That needs the Read permission on the topic."
 	}
+	if b.hasMovedOffTopic() {
+		f.addEvidence("No member subscribes to the topic, although the group has %s.",
+			english.GroupedCount(int64(len(b.group.Members)), "member"))
+		f.Advice = joinSentences("Check whether a deploy has dropped the topic by mistake. If the group has left it "+
+			"for good, stop the members, and delete the offsets with Kafka's kafka-share-groups.sh --delete-offsets "+
+			"--group GROUP --topic TOPIC.", f.Advice)
+	}
 	return f
+}
+
+func (b *backlog) hasMovedOffTopic() bool {
+	return len(b.group.Members) > 0 && b.subscribedMembers == 0
 }
 
 func (b *backlog) newNeglectedPartitionFinding(neglected *ledger.Account) Finding {

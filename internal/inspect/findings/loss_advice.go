@@ -14,7 +14,7 @@ func adviseOnLoss(v *ledger.View, t *ledger.Topic, f *Finding) string {
 	advice := describeEarlierAccepts(v, t, f.Records)
 	switch late := f.Causes[ledger.CauseAcceptedLate]; {
 	case late == f.Records:
-		return "A consumer has processed these records, so they need no replay. The replay command skips them."
+		return "A consumer has processed these records, so they need no replay."
 	case late > 0:
 		advice = joinSentences("Records with a late Accept were processed, so the replay command skips them.", advice)
 	}

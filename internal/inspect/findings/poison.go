@@ -22,9 +22,13 @@ func findPoisonRecords(
 	deliveries = map[*ledger.Member]int64{}
 	const maxItems = 60 // more than that is an outage, and each costs a pass over the deliveries
 	for _, account := range v.Accounts[t] {
-		worst := repeatedlyAbandonedRanges(account, v.Abandoned[account.Partition])
+		// A delivery that has ended with its proxy says nothing about its records.
+		suspicious := slices.DeleteFunc(slices.Clone(v.Abandoned[account.Partition]), func(d ledger.Abandoned) bool {
+			return d.Cause == ledger.CauseEndNotLogged
+		})
+		worst := repeatedlyAbandonedRanges(account, suspicious)
 		for _, records := range worst[:min(len(worst), maxItems/max(len(v.Accounts[t]), 3)+1)] {
-			own := slices.DeleteFunc(slices.Clone(v.Abandoned[account.Partition]), func(d ledger.Abandoned) bool {
+			own := slices.DeleteFunc(slices.Clone(suspicious), func(d ledger.Abandoned) bool {
 				return d.Last < records.First || d.First > records.First
 			})
 			slices.SortFunc(own, func(a, b ledger.Abandoned) int {
@@ -35,7 +39,7 @@ func findPoisonRecords(
 
 			// time for other records to succeed
 			around := ledger.Span{From: first.Acquired, To: last.End.Add(2 * micros.Minute)}
-			others := int64(len(abandonedBatches(v, t, around)) - len(own))
+			others := countAbandonedBatchesWithout(v, account, records.First, around)
 			if allExpiredDuringOverloads(overloads, own) || !failedMoreThanOtherRecords(v, t, own, around, others) {
 				continue
 			}
@@ -48,7 +52,7 @@ func findPoisonRecords(
 				spanOfEvents(v, t, first.Acquired, last.End, int64(len(own))))
 			f.addEvidence("For comparison, %s without this record went unacknowledged in the same period or the next "+
 				"two minutes. The fewer there are, the likelier this record is the cause.",
-				english.GroupedCount(max(others, 0), "batch"))
+				english.GroupedCount(others, "batch"))
 
 			if account.Archived.At(records.First, records.First).Value {
 				f.span.Ongoing = v.End.Sub(last.End) < micros.Minute
@@ -112,6 +116,16 @@ func abandonedBatches(v *ledger.View, t *ledger.Topic, during ledger.Span) map[*
 		}
 	}
 	return all
+}
+
+func countAbandonedBatchesWithout(v *ledger.View, account *ledger.Account, offset int64, during ledger.Span) int64 {
+	batches := abandonedBatches(v, account.Topic, during)
+	for _, d := range v.Abandoned[account.Partition] {
+		if d.First <= offset && offset <= d.Last {
+			delete(batches, d.Batch)
+		}
+	}
+	return int64(len(batches))
 }
 
 // failedMoreThanOtherRecords reports whether other records have fared better at that time, and with those members.

@@ -31,3 +31,24 @@ func TestPoisonWithManyNeighboursSuggestsSmallerBatches(t *testing.T) {
 		}
 	}
 }
+
+func TestKillsOfAProxyMakeNoPoisonRecord(t *testing.T) {
+	t.Parallel()
+	for isKilled, want := range map[bool]int{true: 0, false: 1} {
+		l := thousandAccepted()
+		for i, pod := range []string{"pod-b", "pod-c"} {
+			at := float64(100 + 20*i)
+			delivery := l.Member(pod).Deliver(at, 1000, 1000, i+1)
+			if isKilled {
+				l.Member(pod).Crash(at + 2)
+			} else {
+				delivery.Expire()
+			}
+		}
+		l.Member("pod-a").Deliver(200, 1001, 1010, 1).Ack(201, "accept")
+
+		if got := ofKind(reportOn(l.String(), ledger.Options{}, ledger.ExternalFacts{}), Poison); len(got) != want {
+			t.Errorf("killed %t: got %+v, want %d poison findings", isKilled, got, want)
+		}
+	}
+}

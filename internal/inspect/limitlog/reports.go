@@ -28,6 +28,7 @@ type Terms struct {
 	Group  string `json:"group"`
 	Reason string `json:"reason"`
 	Policy string `json:"policy,omitempty"`
+	Cause  string `json:"cause,omitempty"`
 	Rule   string `json:"rule,omitempty"`
 	Match  string `json:"match,omitempty"`
 
@@ -49,6 +50,7 @@ func TermsOf(c *event.Control) Terms {
 		Group:         l.Group,
 		Reason:        c.Reason,
 		Policy:        l.Policy,
+		Cause:         l.Cause,
 		Rule:          l.Rule,
 		Match:         l.Match,
 		Pause:         l.Pause,
@@ -186,7 +188,7 @@ func (rs *Reports) getOrAddReport(key reportKey) *limitReport {
 
 	r := &limitReport{members: map[string]string{}}
 	rs.addMemoryUsage(r, entryBytes)
-	for _, text := range []*string{&key.Group, &key.Reason, &key.Policy, &key.Rule, &key.Match, &key.stream} {
+	for _, text := range []*string{&key.Group, &key.Reason, &key.Policy, &key.Cause, &key.Rule, &key.Match, &key.stream} {
 		*text = strings.Clone(*text)
 		rs.addMemoryUsage(r, len(*text))
 	}

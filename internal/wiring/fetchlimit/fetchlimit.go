@@ -41,6 +41,7 @@ func (r Reason) concernsSingleFetch() bool { return r == Delay || r == Undeliver
 type Limit struct {
 	Reason Reason
 	Policy string // the policy that has the rule, is down, or has failed
+	Cause  string // why the policy holds the group, if it has said so
 	Rule   string
 	Match  string // the conditions of the rule, in words
 

@@ -325,6 +325,7 @@ func (t *Tracker) buildEvent(p *limitPeriod, kind string) event.Control {
 	limit := &event.FetchLimit{
 		Group:          p.group,
 		Policy:         p.Policy,
+		Cause:          p.Cause,
 		Rule:           p.Rule,
 		Match:          p.Match,
 		Pause:          p.Pause,

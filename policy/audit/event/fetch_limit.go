@@ -7,6 +7,7 @@ import "time"
 type FetchLimit struct {
 	Group  string `json:"group"`
 	Policy string `json:"policy,omitempty"` // that has the rule, is down, or has failed
+	Cause  string `json:"cause,omitempty"`  // why the policy holds the group, for people
 	Rule   string `json:"rule,omitempty"`
 	Match  string `json:"match,omitempty"` // the conditions of the rule, in words
 

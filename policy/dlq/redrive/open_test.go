@@ -326,6 +326,7 @@ func TestCounterAtItsLimitSaysSo(t *testing.T) {
 	r.check(err)
 	second := r.letter("billing", 1, letter.Full)
 	second.Topic = "dlq.second"
+	second.Partition = 0
 	put(t, r.client, r.letter("billing", 0, letter.Full), second)
 
 	r.counter.MaxLetters = 1

@@ -59,18 +59,19 @@ func (c *Controller) limitsForRequest(client Client, req *policy.Request) (all [
 	if c.cfg.Policies.Pauses() {
 		all = append(all, c.policyDownLimit())
 	}
-	if state, failedPolicy := c.failureState(req.GroupID); state != pause.Running {
-		all = append(all, policyFailureLimit(state, failedPolicy))
+	if l, isLimited := c.failureLimit(req.GroupID); isLimited {
+		all = append(all, l)
 	}
 	return all
 }
 
-// failureState returns how far a policy that has failed, or that holds the group, limits a group.
-func (c *Controller) failureState(group []byte) (state pause.State, policyName string) {
-	if holder, isPaused := c.PausingHolder(group); isPaused {
-		return pause.Paused, holder
+// failureLimit returns the limit by a policy that has failed, or that holds the group.
+func (c *Controller) failureLimit(group []byte) (l fetchlimit.Limit, isLimited bool) {
+	if l, isHeld := c.HoldLimit(group); isHeld {
+		return l, true
 	}
-	return c.pauses.State(group)
+	state, failedPolicy := c.pauses.State(group)
+	return policyFailureLimit(state, failedPolicy), state != pause.Running
 }
 
 func (c *Controller) policyDownLimit() fetchlimit.Limit {
@@ -102,8 +103,8 @@ func (c *Controller) isLimitActive(l fetchlimit.Limit, group string) bool {
 	case fetchlimit.PolicyDown:
 		return c.cfg.Policies.Pauses() && l == c.policyDownLimit()
 	case fetchlimit.PolicyFailed:
-		state, failedPolicy := c.failureState([]byte(group))
-		return state != pause.Running && l == policyFailureLimit(state, failedPolicy)
+		current, isLimited := c.failureLimit([]byte(group))
+		return isLimited && l == current
 	case fetchlimit.SlowStarting:
 		return c.paces.HoldsBack(l)
 	case fetchlimit.HoldsRecords, fetchlimit.NotRejoined:

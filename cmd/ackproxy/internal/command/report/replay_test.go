@@ -89,3 +89,19 @@ func TestListOfAMistypedTopicWarns(t *testing.T) {
 		t.Errorf("got %+v, want a warning that the log has no such deliveries", r)
 	}
 }
+
+func TestRecordsThatNeedNoReplayGetNoReplayCommand(t *testing.T) {
+	for isAcceptedLate, want := range map[bool]string{true: "need no replay", false: "Replay: "} {
+		l := new(logtest.Log)
+		delivery := l.Member("pod-a").Deliver(1, 0, 0, logtest.Limit)
+		delivery.Expire()
+		if isAcceptedLate {
+			delivery.Ack(20, "accept", LATEFIELDS)
+		}
+
+		out := strings.Join(strings.Fields(clitest.RunWithStdin(l.String(), "report", "-").Out), " ")
+		if !strings.Contains(out, want) || strings.Contains(out, "Replay: ") == isAcceptedLate {
+			t.Errorf("accepted late %t: got %s, want %q, and a command only for a failed record", isAcceptedLate, out, want)
+		}
+	}
+}

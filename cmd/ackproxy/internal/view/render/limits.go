@@ -50,6 +50,9 @@ func (w *eventWriter) describeFetchLimit(c *event.Control, row *eventRow) {
 	if who := cmp.Or(terms.Rule, terms.Policy); who != "" {
 		by += " " + who
 	}
+	if terms.Cause != "" {
+		by += " (" + terms.Cause + ")"
+	}
 
 	if terms.DryRun {
 		by += " (dry run)"

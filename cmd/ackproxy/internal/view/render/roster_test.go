@@ -53,7 +53,7 @@ func TestLettersOfAProxyThatIsGone(t *testing.T) {
 		{roster.Silent, false, "unknown"},
 	} {
 		last := &proxystatus.Status{Stopping: c.stopping, Letters: []proxystatus.Letters{{Refused: 2}}}
-		row := rosterRow(&roster.Proxy{State: c.state, LastStatus: last}, "a", time.Now())
+		row := rosterRow(&roster.Proxy{State: c.state, LastStatus: last}, "a", time.Now(), nil)
 		if got := row.Cells[len(row.Cells)-1].Text; got != c.want {
 			t.Errorf("%s, with a last line %v: the letters are %q, want %q", c.state, c.stopping, got, c.want)
 		}
