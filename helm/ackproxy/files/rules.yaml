@@ -385,20 +385,41 @@ groups:
           action: 'Look for a pod without a sidecar, a proxy that cannot reach the audit topic, or a retention that is too short.'
           runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#sharerecordsunseen
       - alert: DeadLettersOpen
-        # Once it fires, it also lasts for a day in which ackproxy live is down or cannot count.
+        # Once it fires, it also lasts for a day in which the ackproxy live that counted the group is down or cannot count.
         expr: |
           time() - (
             min by (group, topic) (ackproxy_fleet_oldest_open_dead_letter_timestamp_seconds)
-            or max by (group, topic) (last_over_time(ackproxy_fleet_oldest_open_dead_letter_timestamp_seconds[1d]))
+            or max by (group, topic) (
+              last_over_time(ackproxy_fleet_oldest_open_dead_letter_timestamp_seconds[1d])
+                unless on (job, instance) ackproxy_fleet_open_dead_letters_counted == 1
+            )
               and on (group, topic) ALERTS{alertname="DeadLettersOpen"}
               unless on (group, topic) ackproxy_fleet_open_dead_letters
-              unless on () min(ackproxy_fleet_open_dead_letters_counted) == 1
           ) > 3600
         labels: {severity: ticket}
         annotations:
           summary: 'Dead letters of {{ with $labels.group }}{{ . }} on {{ end }}{{ $labels.topic }} have been open for {{ $value | humanizeDuration }}'
           action: 'Run ackproxy dlq inspect --filter state=open. Fix the cause and replay them, or discard them.'
           runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#deadlettersopen
+      - alert: DeadLettersUnconfirmed
+        # The three signs have one remedy, so they share a ticket. It outlasts ackproxy live as DeadLettersOpen does.
+        expr: |
+          count(
+            ackproxy_dlq_uncertain_denied > 0
+            or increase(ackproxy_dlq_uncertain_dropped_total[1h]) > 0
+            or time() - (
+              ackproxy_fleet_oldest_unconfirmed_dead_letter_timestamp_seconds
+              or last_over_time(ackproxy_fleet_oldest_unconfirmed_dead_letter_timestamp_seconds[1d])
+                and on () ALERTS{alertname="DeadLettersUnconfirmed"}
+                unless on (job, instance) ackproxy_fleet_open_dead_letters_counted == 1
+                unless on (group, topic) ackproxy_fleet_unconfirmed_dead_letters
+            ) > 3600
+          )
+        labels: {severity: ticket}
+        annotations:
+          summary: 'Dead letters are unconfirmed or cannot be written, because the delivery limit of their group is not known'
+          action: 'Grant DescribeConfigs on the group and the cluster, or set group.delivery_limit. Then grant the DLQ topic, and settle what ackproxy dlq inspect --filter state=unconfirmed lists.'
+          runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#deadlettersunconfirmed
       - alert: DeadLetterTopicUnreachable
         expr: count (count by (name) (ackproxy:fault{alert="DeadLetterTopicUnreachable"}))
         for: 1m

@@ -334,7 +334,9 @@ func TestCounterAtItsLimitSaysSo(t *testing.T) {
 	if err != nil || !result.IsCut || len(result.Counts) != 1 || result.Counts[0].Open != 1 {
 		t.Errorf("got %+v, %v; want it cut after 1", result, err)
 	}
-	r.wantOpen(map[string]int64{"billing": 2})
+	if got := r.counted()["billing"]; got != 2 {
+		t.Errorf("the next count has %d, want 2", got)
+	}
 }
 
 func TestCounterNoticesThatAccessWasGranted(t *testing.T) {

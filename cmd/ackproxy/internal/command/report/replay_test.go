@@ -94,10 +94,12 @@ func TestRecordsThatNeedNoReplayGetNoReplayCommand(t *testing.T) {
 	for isAcceptedLate, want := range map[bool]string{true: "need no replay", false: "Replay: "} {
 		l := new(logtest.Log)
 		delivery := l.Member("pod-a").Deliver(1, 0, 0, logtest.Limit)
-		delivery.Expire()
 		if isAcceptedLate {
-			delivery.Ack(20, "accept", LATEFIELDS)
+			delivery.Ack(12, "accept")
+		} else {
+			delivery.Expire()
 		}
+		l.Member("pod-a").Deliver(60, 1, 1, 1).Ack(61, "accept")
 
 		out := strings.Join(strings.Fields(clitest.RunWithStdin(l.String(), "report", "-").Out), " ")
 		if !strings.Contains(out, want) || strings.Contains(out, "Replay: ") == isAcceptedLate {
