@@ -20,7 +20,7 @@ import (
 var stateEntries = []string{"nodes.json*", "audit", "dlq-*", "plugins-v1", "rules-v1"}
 
 // UnwritableFileWarning names the files of an earlier run that this user cannot write, and the command that gives them
-// to this user. It changes no owner: the other user's proxy may still need them.
+// to this user if they are root's. It changes no owner: the other user's proxy may still need them.
 func UnwritableFileWarning(c config.Config, file string) (warning config.Problem, found bool) {
 	var paths []string
 	for _, s := range c.AllSinks() {
@@ -36,13 +36,18 @@ func UnwritableFileWarning(c config.Config, file string) (warning config.Problem
 		Problem: strings.Join(paths, ", ") + " cannot be written by this user",
 		Hint:    "ackproxy then stops, or has no spool or journal; check the permissions",
 	}
-	if foreign := slices.DeleteFunc(paths, lacksFileOfAnotherUser); len(foreign) > 0 {
+	if slices.ContainsFunc(paths, hasFileOfThirdUser) { // a chown would take them from the service
+		warning.Hint = "another user owns these files; if that is the user of the service, run this command as that user"
+		return warning, true
+	}
+
+	if ofRoot := slices.DeleteFunc(paths, lacksFileOfRoot); len(ofRoot) > 0 {
 		command := []string{"-R", strconv.Itoa(os.Geteuid()) + ":" + strconv.Itoa(os.Getegid())}
-		for _, path := range foreign {
+		for _, path := range ofRoot {
 			absolute, _ := filepath.Abs(path) // the administrator's shell has another working directory
 			command = append(command, cmp.Or(absolute, path))
 		}
-		warning.Hint = "another user owns these files, as after a run as root; to use them, run as root: " +
+		warning.Hint = "root owns these files, as after a run as root; to use them, run as root: " +
 			suggest.Program("chown").Command(command...)
 	}
 	return warning, true
@@ -92,7 +97,20 @@ func isUnwritable(path string) bool {
 	return audit.Sink{Type: audit.File, Path: path}.CheckFile() != nil
 }
 
-func lacksFileOfAnotherUser(root string) bool { return !hasFile(root, belongsToAnotherUser) }
+func lacksFileOfRoot(top string) bool {
+	return !hasFile(top, func(path string) bool {
+		uid, isForeign := foreignOwner(path)
+		return isForeign && uid == 0
+	})
+}
+
+// hasFileOfThirdUser reports whether a file belongs neither to this user nor to root.
+func hasFileOfThirdUser(top string) bool {
+	return hasFile(top, func(path string) bool {
+		uid, isForeign := foreignOwner(path)
+		return isForeign && uid != 0
+	})
+}
 
 // hasFile reports whether root, or a file or directory below it, meets a condition.
 func hasFile(root string, condition func(path string) bool) (found bool) {

@@ -2,4 +2,4 @@
 
 package app
 
-func belongsToAnotherUser(string) bool { return false }
+func foreignOwner(string) (uid int, isForeign bool) { return 0, false }

@@ -7,11 +7,15 @@ import (
 	"syscall"
 )
 
-func belongsToAnotherUser(path string) bool {
+// foreignOwner returns the owner of a file, if that is another user.
+func foreignOwner(path string) (uid int, isForeign bool) {
 	info, err := os.Stat(path)
 	if err != nil {
-		return false
+		return 0, false
 	}
 	stat, ok := info.Sys().(*syscall.Stat_t)
-	return ok && int(stat.Uid) != os.Geteuid()
+	if !ok {
+		return 0, false
+	}
+	return int(stat.Uid), int(stat.Uid) != os.Geteuid()
 }

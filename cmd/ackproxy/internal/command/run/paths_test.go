@@ -92,3 +92,28 @@ func TestFilesOfARunAsRoot(t *testing.T) {
 		t.Errorf("got %v, %v; want the earlier owner", info, err)
 	}
 }
+
+// Only root can make files of a third user. Without root, they are the user's own, and get no chown either.
+func TestFilesOfTheServiceGetNoChown(t *testing.T) {
+	t.Parallel()
+	dir := testkit.ShortTempDir(t)
+	state, binary := dir+"/state", dir+"/ackproxy"
+	self, err := os.ReadFile(os.Args[0])
+	testkit.WriteProgram(t, binary, self)
+	err = errors.Join(err, os.Chmod(dir, 0o777), os.Chmod(binary, 0o755), os.Mkdir(state, 0o500))
+
+	cmd := clitest.Command(t, "run", "--listen", "127.0.0.1:0", "--admin", "none", "--upstream", testkit.UnusedAddress(t),
+		"--state", state)
+	cmd.Path = binary
+	cmd.Dir = dir
+	want := "check the permissions"
+	if os.Geteuid() == 0 {
+		err = errors.Join(err, os.Chown(state, 65533, 65533))
+		cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: 65534, Gid: 65534}}
+		want = "run this command as that user"
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	wantOutput(t, cmd, 1, want)
+}
