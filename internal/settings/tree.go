@@ -37,6 +37,8 @@ type node struct {
 	items          []*node
 	pairs          []pair // in the order of the text
 	problem, hint  string // set for YAML features that are not supported
+
+	mergeSource *yaml.Node // the value of a merge key
 }
 
 type pair struct {
@@ -115,6 +117,7 @@ func convertPair(key, value *yaml.Node, keyPathLength int) pair {
 	switch p.name = key.Value; {
 	case key.Tag == "!!merge":
 		p.value = &node{Place: p.Place, problem: "merge keys are not supported", hint: "write the keys themselves"}
+		p.value.mergeSource = value
 	case key.Kind != yaml.ScalarNode:
 		p.value = &node{
 			Place:   p.Place,

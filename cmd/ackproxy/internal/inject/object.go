@@ -59,9 +59,13 @@ func lastOrNil(all []object) object {
 	return all[len(all)-1]
 }
 
-func prependToList(o object, key string, items ...any) {
+func prependToList(o object, key string, items ...any) { insertInList(o, key, 0, items...) }
+
+// insertInList adds items to the list o[key] at an index, or at the end of a shorter list.
+func insertInList(o object, key string, index int, items ...any) {
 	list, _ := o[key].([]any)
-	o[key] = slices.Concat(items, list)
+	index = min(index, len(list))
+	o[key] = slices.Concat(list[:index], items, list[index:])
 }
 
 // upsertInList adds an item at the end of the list o[key], or replaces the one that has the same value in the field id.

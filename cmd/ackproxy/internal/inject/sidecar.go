@@ -29,7 +29,7 @@ func (p *pod) addSidecar() {
 	if !p.alreadyInjected {
 		p.sidecar = deepCopy(p.values.container).(object)
 		p.sidecar["restartPolicy"] = "Always"
-		prependToList(p.spec, "initContainers", p.sidecar)
+		insertInList(p.spec, "initContainers", p.sidecarIndex, p.sidecar)
 		for _, volume := range objectList(deepCopy(p.values.volumes)) {
 			upsertInList(p.spec, "volumes", "name", volume)
 		}

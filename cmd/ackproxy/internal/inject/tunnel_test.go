@@ -57,13 +57,18 @@ func TestTunnelInAnInjectedPod(t *testing.T) {
 	pod := mustMean(t, first.Manifest)
 	slices.Reverse(childObject(pod, "spec")["initContainers"].([]any))
 	pod["metadata"] = object{"annotations": object{"ackproxy.io/memory-limit": "128Mi"}} // an unchanged pod never warns
-	for wantFirst, r := range map[string]Result{
-		"tunnel":   mustInject(t, toJSON(pod)),
-		"ackproxy": injectWith(t, toJSON(pod), "runAsUser: 5"),
+	for how, r := range map[string]Result{
+		"without values": mustInject(t, toJSON(pod)),
+		"with values":    injectWith(t, toJSON(pod), "runAsUser: 5"),
 	} {
-		if got := initContainerNames(t, r.Manifest); got[0] != wantFirst || r.Changed == 0 || warnsOfTunnel(r) {
-			t.Errorf("got the order %q, %d changes and the warnings %q, want %s first, a change and no warning",
-				got, r.Changed, r.Warnings, wantFirst)
+		if got := initContainerNames(t, r.Manifest); got[0] != "tunnel" || r.Changed == 0 || warnsOfTunnel(r) {
+			t.Errorf("%s: got the order %q, %d changes and the warnings %q, want the tunnel first, a change and no warning",
+				how, got, r.Changed, r.Warnings)
 		}
+	}
+
+	unmoved := injectWith(t, string(first.Manifest), "runAsUser: 5")
+	if got := initContainerNames(t, unmoved.Manifest); got[0] != "ackproxy" {
+		t.Errorf("got the order %q, want the sidecar to stay first", got)
 	}
 }
