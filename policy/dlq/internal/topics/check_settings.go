@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/ackproxy/ackproxy/internal/auditformat/audittopic"
 	"github.com/ackproxy/ackproxy/internal/kafka/kafkaclient"
 	"github.com/ackproxy/ackproxy/internal/settings/pattern"
 	"github.com/ackproxy/ackproxy/policy/dlq/internal/history"
@@ -19,9 +20,10 @@ const topicPlaceholder, groupPlaceholder = "{topic}", "{group}"
 // checkSourceBatchSizes reads how large the records of the source topics can be.
 func (c *checker) checkSourceBatchSizes(ctx context.Context, topics []kmsg.MetadataResponseTopic) {
 	var names, large []string
+	isAuditTopic := findAuditTopics(topics)
 	for i := range topics {
 		t := &topics[i]
-		isUserTopic := t.Topic != nil && !t.IsInternal && *t.Topic != history.Topic
+		isUserTopic := t.Topic != nil && !t.IsInternal && *t.Topic != history.Topic && !isAuditTopic[*t.Topic]
 		if isUserTopic && !c.plan.IsDeadLetterTopic(*t.Topic) {
 			names = append(names, *t.Topic)
 		}
@@ -41,6 +43,26 @@ func (c *checker) checkSourceBatchSizes(ctx context.Context, topics []kmsg.Metad
 		c.addNote("max_record",
 			"is below the "+keyMaxMessage+" of "+abbreviateNames(large)+", so the largest records cannot be kept")
 	}
+}
+
+// findAuditTopics returns the audit topics and their indexes. It knows them as pairs, because other proxies may write
+// audit topics that this configuration does not name.
+func findAuditTopics(topics []kmsg.MetadataResponseTopic) map[string]bool {
+	exists := map[string]bool{}
+	for i := range topics {
+		if name := topics[i].Topic; name != nil {
+			exists[*name] = true
+		}
+	}
+
+	found := map[string]bool{}
+	for name := range exists {
+		if index := name + audittopic.IndexSuffix; exists[index] {
+			found[name] = true
+			found[index] = true
+		}
+	}
+	return found
 }
 
 // checkTopicsForLossRisks finds the settings with which existing dead-letter topics lose dead letters or their payload.
