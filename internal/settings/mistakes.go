@@ -12,6 +12,8 @@ import (
 type Mistake struct {
 	Place
 	policy.ConfigError
+
+	IsStrict bool // see WarnStrictly
 }
 
 func newMistake(at Place, key, problem, hint string) *Mistake {
@@ -35,6 +37,27 @@ func (m *Mistakes) Add(key, problem, hint string) {
 // Warn adds a warning.
 func (m *Mistakes) Warn(key, problem, hint string) {
 	m.Warnings = append(m.Warnings, newMistake(m.Places[key], key, problem, hint))
+}
+
+// WarnStrictly adds a warning that is an error for the commands that check or write settings. A proxy still starts, so
+// that an upgrade or a restart cannot take away its rules.
+func (m *Mistakes) WarnStrictly(key, problem, hint string) {
+	warning := newMistake(m.Places[key], key, problem, hint)
+	warning.IsStrict = true
+	m.Warnings = append(m.Warnings, warning)
+}
+
+// RefuseStrictWarnings turns the warnings of WarnStrictly into errors.
+func (m *Mistakes) RefuseStrictWarnings() {
+	var mild []*Mistake
+	for _, warning := range m.Warnings {
+		if warning.IsStrict {
+			m.addUnlessFull(warning)
+		} else {
+			mild = append(mild, warning)
+		}
+	}
+	m.Warnings = mild
 }
 
 // MaxMistakes limits the errors that are reported for a text. Checks search the list, so it must stay short.

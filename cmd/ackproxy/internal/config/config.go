@@ -29,7 +29,7 @@ type Config struct {
 	Memory      Memory      `yaml:"-"`
 
 	Rules       string `yaml:"rules" expand:"path" help:"rules file, whose rules change or delay acknowledgements, or limit deliveries; it adds a policy named rules, before dlq"`
-	ExtraPolicy string `yaml:"extra_policy" controls:"ok" help:"an additional policy, for use in an environment variable: an entry of policies on one line, or none. It runs last. If policies already has the same builtin, that policy runs instead, and inherits the payload setting"`
+	ExtraPolicy string `yaml:"extra_policy" controls:"ok" help:"an additional policy, for use in an environment variable: an entry of policies on one line, or none. It is added to the end of policies. If policies already has the same builtin, that policy runs instead, and inherits the payload setting"`
 }
 
 // Chaos says whether faults may be injected. Only flags can set it.

@@ -60,6 +60,16 @@ func (c *Config) parseNewPolicies() {
 	}
 }
 
+// refuseStrictWarnings turns the strict warnings of the rules in the configuration into errors.
+func (c *Config) refuseStrictWarnings() {
+	for i, p := range c.Policies {
+		if s := &c.Policies[i].settings; p.Implementation() == Rules && s.Err == nil {
+			s.RuleMistakes.RefuseStrictWarnings()
+			s.Err = s.RuleMistakes.Err()
+		}
+	}
+}
+
 func parsePolicySettings(p Policy, upstream *dlq.Upstream) PolicySettings {
 	s := PolicySettings{isParsed: true}
 	switch p.Origin() {

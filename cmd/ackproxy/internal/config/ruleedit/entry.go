@@ -40,6 +40,7 @@ func ParseEntry(text string) (*Entry, error) {
 	e := &Entry{node: node}
 	const key = "rules[0]"
 	read, m := rules.Parse([]byte("rules: [" + e.YAML() + "]"))
+	m.RefuseStrictWarnings()
 	var problems []string
 	for _, mistake := range m.All {
 		problems = append(problems, strings.TrimLeft(strings.TrimPrefix(mistake.Error(), key), ".: "))
