@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/url"
+	"os"
 	"testing"
 	"time"
 
@@ -55,6 +56,7 @@ func TestSearch(t *testing.T) {
 	t.Run("an exact name wins", func(t *testing.T) {
 		submit(t, ctx, "orders-jobs/0/20")
 		awaitRecord(t, ctx, "orders", "orders-jobs/0/20")
+		checkLacks(t, ctx, "#story", "redrive history") // the record was accepted
 		for _, group := range []string{"backorders", "orders"} {
 			submit(t, ctx, group)
 			awaitText(t, ctx, "#group-title", "^"+group+"$")
@@ -119,9 +121,14 @@ func TestSearch(t *testing.T) {
 		awaitText(t, ctx, "#groups-title", "Groups [1-9]")
 		awaitText(t, ctx, "#group-title", "^backorders$")
 	})
-	t.Run("a record that is too old", func(t *testing.T) {
+	t.Run("a record that only the audit file has", func(t *testing.T) {
 		submit(t, ctx, "orders-jobs/0/20")
-		awaitText(t, ctx, "#story", "too old .* explain orders-jobs/0/20 --group orders")
+		awaitText(t, ctx, "#story", "Delivery 1.* explain orders-jobs/0/20 --group orders")
+	})
+	t.Run("a record that is too old", func(t *testing.T) {
+		must(t, os.Remove(in.proxy.Audit))
+		submit(t, ctx, "orders-jobs/0/21")
+		awaitText(t, ctx, "#story", "too old .* explain orders-jobs/0/21 --group orders")
 	})
 }
 
@@ -145,6 +152,7 @@ func TestFailedRecords(t *testing.T) {
 		run(t, ctx, `document.querySelector('#failed-rows button').focus()`)
 		do(t, ctx, chromedp.KeyEvent(kb.Tab), chromedp.KeyEvent(kb.Enter))
 		awaitRecord(t, ctx, "billing", "billing-jobs/0/11")
+		awaitText(t, ctx, "#story", "has not read the redrive history")
 		photograph(t, ctx, "failed", "#failed")
 		checkFit(t, ctx, "failed")
 		axe(t, ctx)

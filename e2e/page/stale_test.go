@@ -139,6 +139,13 @@ func TestKilledProxy(t *testing.T) {
 		checkIsStale(t, ctx)
 		photograph(t, ctx, "stale", "header")
 	})
+	t.Run("the banner stays in sight", func(t *testing.T) {
+		for _, width := range []int64{390, 1440} {
+			resize(t, ctx, width, 700)
+			run(t, ctx, `document.querySelector('#members').scrollIntoView()`)
+			until[bool](t, ctx, `scrollY > 0 && `+isInSight("#stale"))
+		}
+	})
 	t.Run("the next run has only its own data", func(t *testing.T) {
 		in.restartWithoutJournal()
 		awaitText(t, ctx, "#link", "^Live$")
@@ -215,6 +222,10 @@ func TestOutageOfTheBrokers(t *testing.T) {
 		awaitText(t, ctx, "#lag", "not known")
 		photograph(t, ctx, "outage", "header")
 	})
+	t.Run("a history names the outage", func(t *testing.T) {
+		run(t, ctx, `history.pushState(null, '', '?group=billing&record=billing-jobs/0/3'); dispatchEvent(new PopStateEvent('popstate'))`)
+		awaitText(t, ctx, "#story", "billing-jobs/0/3 The audit topic cannot be read")
+	})
 	t.Run("the metrics are not stale", func(t *testing.T) {
 		stale := regexp.MustCompile(`(?m)^ackproxy_fleet_(share_lag_records|check\{answer="ok"|proxies\{state="alive").*`)
 		for _, page := range []string{address, brokersOnly} {
@@ -233,12 +244,32 @@ func TestOutageOfTheBrokers(t *testing.T) {
 		must(t, syscall.Kill(in.proxy.PID(), syscall.SIGCONT))
 		awaitText(t, ctx, "#link", "^Live$")
 		until[bool](t, ctx, readsOK)
+		awaitText(t, ctx, "#story", "billing-jobs/0/3 .*Delivery 1")
 		for _, text := range recordedChanges(t, ctx) {
 			if regexp.MustCompile(`lost|is missing|stopped logging|prox(y needs|ies need)|members are`).MatchString(text) {
 				t.Errorf("the page has said %q, want nobody blamed", text)
 			}
 		}
 	})
+}
+
+func TestLiveThatHasNeverHadData(t *testing.T) {
+	testenv.Needs(t, "Chromium")
+	t.Parallel()
+	broker := testkit.Broker(t).ListenAddrs()[0]
+	nobody := testkit.UnusedAddress(t)
+	ctx := browser(t, startLive(t, "--upstream", broker))
+	awaitText(t, ctx, "#link", "^Live$")
+
+	for cause, args := range map[string][]string{
+		"no.such.topic": {"--from", "kafka://" + broker + "/no.such.topic"},
+		"refused":       {"--upstream", nobody},
+	} {
+		do(t, ctx, chromedp.Navigate(startLive(t, args...)))
+		awaitText(t, ctx, "#stale", "^No data yet: .*"+cause)
+		awaitText(t, ctx, "#link", "^No data yet$")
+	}
+	photograph(t, ctx, "no-data-yet", "header")
 }
 
 // produceOld writes records that have been waiting for an hour.

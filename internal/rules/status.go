@@ -19,8 +19,20 @@ func (p *Policy) Status() proxystatus.RuleSet {
 	for i := range set.Rules {
 		r := &set.Rules[i]
 		if pattern.MatchesAny(r.Match.Proxy, p.options.Instance) && !r.Expired() {
-			status.InForce = append(status.InForce, proxystatus.Rule{Name: r.Name, DryRun: p.IsDry(r), Note: r.Note})
+			status.InForce = append(status.InForce, p.ruleStatus(r))
 		}
+	}
+	return status
+}
+
+func (p *Policy) ruleStatus(r *Rule) proxystatus.Rule {
+	status := proxystatus.Rule{Name: r.Name, DryRun: p.IsDry(r), Note: r.Note}
+	for _, group := range r.Match.Group {
+		status.Groups = append(status.Groups, string(group))
+	}
+	if r.Do.Pause && !r.SparesSomeMembers() && !status.DryRun {
+		status.PausesGroups = true
+		status.Until = r.Until.UTC()
 	}
 	return status
 }

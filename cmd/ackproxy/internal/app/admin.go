@@ -59,13 +59,14 @@ func newAdminServer(ln net.Listener, a *App) *AdminServer {
 	}
 
 	page := live.New(live.Config{
-		Upstream: upstream,
-		Open:     open,
-		About:    a.describeForWebUI,
-		Notes:    a.webUINotes,
-		Roster:   a.localRoster,
-		Access:   access,
-		Target:   target,
+		Upstream:  upstream,
+		Open:      open,
+		OpenOlder: a.openEndOfAuditFile,
+		About:     a.describeForWebUI,
+		Notes:     a.webUINotes,
+		Roster:    a.localRoster,
+		Access:    access,
+		Target:    target,
 	})
 
 	page.Routes(mux, a.config.Admin.ReadableFrom == config.Anywhere)

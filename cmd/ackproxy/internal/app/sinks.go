@@ -33,6 +33,23 @@ func (a *App) serveAuditSinkLocations(w http.ResponseWriter, _ *http.Request) {
 	_ = json.NewEncoder(w).Encode(places) // the caller has gone
 }
 
+// maxSearchedFileBytes bounds what one request of the web UI reads of the audit file.
+const maxSearchedFileBytes = 128 << 20
+
+// openEndOfAuditFile returns the end of the file that the web UI's own log is written to, or nil if there is none that
+// can be read. The web UI then names the command that searches the whole log.
+func (a *App) openEndOfAuditFile() source.Source {
+	for _, s := range a.localLogs[0].sinks {
+		if s.Type != audit.File {
+			continue
+		}
+		if end, err := source.FileEnd(s.Path, maxSearchedFileBytes); err == nil {
+			return end
+		}
+	}
+	return nil
+}
+
 // appendIfRegularFile appends the path that another process needs for a file, unless that is a pipe or a device.
 func appendIfRegularFile(paths []string, path string) []string {
 	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() {

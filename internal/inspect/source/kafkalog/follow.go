@@ -58,6 +58,7 @@ type Status struct {
 	Connected bool
 	Lag       int64  // records that are not read yet
 	Offline   string // names the partitions that cannot be read
+	Problem   string // why the topic could not be read even once; empty as soon as it could
 }
 
 // Complete reports whether all of the topic can be read.
@@ -144,9 +145,13 @@ func (f *follower) followTopic(ctx context.Context) error {
 	retry := backoff.Backoff{Min: time.Second}
 	for err != nil && f.Wait && ctx.Err() == nil {
 		f.warnRateLimited(err.Error() + "; trying again")
+		f.reportStatus(Status{Problem: err.Error()})
 		retry.Fail()
 		if retry.Wait(ctx) == nil {
 			snap, err = f.topic.takeSnapshot(ctx, f.topic.Name)
+		}
+		if err == nil { // the backlog may take long
+			f.reportStatus(Status{})
 		}
 	}
 
@@ -328,8 +333,12 @@ func (f *follower) flushAndReportStatus(ctx context.Context) {
 
 	f.batch.CaughtUp = lag == 0
 	f.sendBatch(ctx)
+	f.reportStatus(Status{Skipped: f.Skipped, Connected: f.connected, Lag: lag, Offline: f.offline})
+}
+
+func (f *follower) reportStatus(s Status) {
 	if f.Status != nil {
-		f.Status(Status{Skipped: f.Skipped, Connected: f.connected, Lag: lag, Offline: f.offline})
+		f.Status(s)
 	}
 }
 

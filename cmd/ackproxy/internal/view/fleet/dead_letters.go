@@ -14,7 +14,6 @@ import (
 	"github.com/ackproxy/ackproxy/internal/util/contexts"
 	"github.com/ackproxy/ackproxy/internal/util/metriclabel"
 	"github.com/ackproxy/ackproxy/internal/util/panics"
-	"github.com/ackproxy/ackproxy/policy/dlq/redrive"
 )
 
 const (
@@ -53,21 +52,23 @@ func (w *deadLetterWatcher) current() *openletters.Result {
 	return &count.Result
 }
 
-func (w *deadLetterWatcher) ofGroup(group string) live.OpenDeadLetters {
+func (w *deadLetterWatcher) byGroup() live.OpenDeadLetters {
 	result := w.current()
 	if result == nil {
 		return live.OpenDeadLetters{}
 	}
 
-	own := openletters.Result{Counts: slices.DeleteFunc(slices.Clone(result.Counts), func(c redrive.OpenCount) bool {
-		return c.Group != group
-	})}
-	records, oldest := own.Sum()
-	open := live.OpenDeadLetters{Records: records, IsComplete: result.Problem == ""}
-	if records > 0 {
-		open.OldestMs = time.Since(oldest).Milliseconds()
+	groups := map[string]live.GroupDeadLetters{}
+	for _, count := range result.Counts {
+		sum := groups[count.Group]
+		if count.Open > 0 && (sum.Open == 0 || count.Oldest.Before(sum.Oldest)) {
+			sum.Oldest = count.Oldest
+		}
+		sum.Open += count.Open
+		sum.Unconfirmed += count.Unconfirmed
+		groups[count.Group] = sum
 	}
-	return open
+	return live.OpenDeadLetters{ByGroup: groups, IsComplete: result.Problem == ""}
 }
 
 // WatchDeadLetters counts the open dead letters of the selected groups, until ctx is cancelled.

@@ -42,8 +42,9 @@ type monitor struct {
 	proxies  rosterCache
 	recovery recovery
 
-	statusAt   time.Time // when the status was set
-	impairedAt time.Time // when the follower last could not read all of the topic
+	statusAt     time.Time // when the status was set
+	startProblem string    // why the topic has not been read yet
+	impairedAt   time.Time // when the follower last could not read all of the topic
 }
 
 type partitionKey struct {
@@ -113,6 +114,12 @@ func (m *monitor) setTopicStatus(s kafkalog.Status) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 
+	if !s.Connected && m.statusAt.IsZero() { // no outage: the topic has never been read
+		m.startProblem = s.Problem
+		return
+	}
+
+	m.startProblem = ""
 	if !m.statusAt.IsZero() && !m.topicStatusLocked().Complete() {
 		m.impairedAt = time.Now()
 	}

@@ -79,6 +79,17 @@ func (m *monitor) topicOutage() *live.Outage {
 	return outage
 }
 
+// whyUnreached says why the audit topic has never been read, or returns "".
+func (m *monitor) whyUnreached() string {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+
+	if m.startProblem == "" && m.statusAt.IsZero() && m.eventCount == 0 {
+		return "the brokers have not sent the audit topic yet"
+	}
+	return m.startProblem
+}
+
 // brokersOutage returns the outage of the brokers that are asked for the lag, or nil.
 func (w *lagWatcher) brokersOutage() *live.Outage {
 	since := w.SilentSince()

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"log"
 	"net/http"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
@@ -62,13 +63,14 @@ func (*emptyLog) Close() error { return nil }
 func NewBrokersPage() *Page {
 	p := &Page{}
 	p.live = live.New(live.Config{
-		OpenDeadLetters: p.deadLetters.ofGroup,
+		OpenDeadLetters: p.deadLetters.byGroup,
 
 		Open:       func(ctx context.Context) source.Source { return &emptyLog{ctx: ctx} },
 		Brokers:    p.lag.Latest,
 		LagHistory: p.lag.History,
 		Notes:      p.lag.brokerErrorNotes,
 		Outage:     p.lag.brokersOutage,
+		Unreached:  p.lag.WhyUnreached,
 		HasNoLog:   true,
 		About: func() live.About {
 			return live.About{
@@ -86,7 +88,7 @@ func NewPage(topic *kafkalog.Topic, warn source.Warn) *Page {
 	p := &Page{topic: topic, monitor: newMonitor()}
 	quiet := func(string) {} // the page's own reader reports the same
 	p.live = live.New(live.Config{
-		OpenDeadLetters: p.deadLetters.ofGroup,
+		OpenDeadLetters: p.deadLetters.byGroup,
 
 		Open: func(ctx context.Context) source.Source {
 			return topic.Follow(ctx, kafkalog.FollowOptions{
@@ -106,9 +108,8 @@ func NewPage(topic *kafkalog.Topic, warn source.Warn) *Page {
 				Warn:    quiet,
 			})
 		},
-		Stories: func(ctx context.Context, record source.Record, group string) ([]*story.Story, error) {
-			return Stories(ctx, topic, record, group, quiet)
-		},
+		Stories:      p.findStories,
+		Unreached:    p.monitor.whyUnreached,
 		About:        p.describeFleet,
 		Notes:        p.problemNotes,
 		Outage:       p.monitor.topicOutage,
@@ -122,6 +123,24 @@ func NewPage(topic *kafkalog.Topic, warn source.Warn) *Page {
 		ExternalGaps: func() []coverage.Gap { return p.monitor.summarizeFleet().gaps },
 	})
 	return p
+}
+
+// searchTimeout ends a search before the browser abandons its request, which would blame ackproxy.
+const searchTimeout = 25 * time.Second
+
+// findStories searches the audit topic. In an outage it fails at once, so that no search slot waits for the brokers.
+func (p *Page) findStories(ctx context.Context, record source.Record, group string) ([]*story.Story, error) {
+	if outage := p.monitor.topicOutage(); outage != nil && !outage.IsCatchingUp {
+		return nil, errors.New("the brokers of the audit topic are not responding")
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, searchTimeout)
+	defer cancel()
+	stories, err := Stories(ctx, p.topic, record, group, func(string) {}) // the page's own reader warns of the same
+	if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
+		return nil, errors.New("the brokers have not sent the audit events in time")
+	}
+	return stories, err
 }
 
 // problemNotes also says if only the brokers that are asked for the lag do not respond.

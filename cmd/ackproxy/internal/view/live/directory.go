@@ -17,6 +17,9 @@ type directoryView struct {
 	Total    int            `json:"total"`
 	Matching int            `json:"matching"`
 	Rows     []directoryRow `json:"rows"` // the most urgent first
+
+	hasSelected   bool   // the page knows the selected group, whatever the search finds
+	selectedPause string // the selected group's pause, if no member has met it
 }
 
 type directoryRow struct {
@@ -28,7 +31,10 @@ type directoryRow struct {
 	// Backlog is the result of the only check that needs no audit log.
 	Backlog findings.CheckResult `json:"backlog,omitempty"`
 
-	isExact bool // the search has its whole name
+	Open *openLettersView `json:"open_dead_letters,omitempty"`
+
+	isInTrouble bool
+	isExact     bool // the search has its whole name
 
 	Solved bool `json:"solved,omitempty"` // only deliberate limits remain
 	Lost   bool `json:"lost,omitempty"`   // records were lost in the period, whatever the leading finding is
@@ -44,8 +50,12 @@ func (r directoryRow) rank() int {
 		return 0
 	case r.Lost:
 		return 1
+	case r.isInTrouble:
+		return 2
+	case r.Open.needsDecision():
+		return 3
 	}
-	return 2
+	return 4
 }
 
 func isActivePause(l *findings.FetchLimit) bool {
@@ -53,9 +63,17 @@ func isActivePause(l *findings.FetchLimit) bool {
 }
 
 // buildGroupDirectory returns the groups that a search finds: all of those in trouble, the selected one, and the first
-// of the others.
-func (m *model) buildGroupDirectory(s *overview, q *query, proxies *roster.Roster) directoryView {
-	found := m.searchGroups(s, strings.ToLower(q.filter))
+// of those with open dead letters and of the others.
+func (m *model) buildGroupDirectory(s *overview, q *query, proxies *roster.Roster, letters *openLetters) directoryView {
+	text := strings.ToLower(q.filter)
+	found := m.searchGroups(s, text)
+	pauses := findPauseRules(proxies, s.at)
+	namedInPauses := pauses.namedGroups()
+	// Dead letters and pauses outlast a group's events.
+	for _, group := range slices.AppendSeq(letters.groupsNeedingDecision(), maps.Keys(namedInPauses)) {
+		found[group] = found[group] || strings.Contains(strings.ToLower(group), text)
+	}
+
 	for i := range proxies.Proxies {
 		if p := &proxies.Proxies[i]; q.findsProxy(p) {
 			for _, group := range p.Groups {
@@ -68,33 +86,53 @@ func (m *model) buildGroupDirectory(s *overview, q *query, proxies *roster.Roste
 
 	lags := lagsByGroup(m.analysis.latest)
 	v := directoryView{Total: len(found), Rows: []directoryRow{}}
+	_, v.hasSelected = found[q.group]
 	calm := 0
+	undecided := 0
 	limits := activeLimitLabelsByGroup(m.analysis.latest)
 
 	add := func(g *triage.Group) {
 		matches := found[g.Group]
 		delete(found, g.Group)
+		pausesGroup := func(l findings.FetchLimit) bool { return l.Group == g.Group && isActivePause(&l) }
+		isPaused := slices.ContainsFunc(m.analysis.latest.Limits, pausesGroup)
+		if rule := pauses.pauseOf(g.Group, namedInPauses, proxies, m.analysis.latest); rule != nil && !isPaused {
+			isPaused = true
+			limits[g.Group] = describePause(rule, s.at)
+			if g.Group == q.group {
+				v.selectedPause = limits[g.Group]
+			}
+		}
 		if !matches {
 			return
 		}
 
 		v.Matching++
-		if !g.InTrouble() {
+		open := letters.viewOf(g.Group, s.at)
+		hasRoom := true
+		switch {
+		case g.InTrouble(), isPaused:
+		case open.needsDecision():
+			undecided++
+			hasRoom = undecided <= MaxLagGroups
+		default:
 			calm++
+			hasRoom = calm <= maxGroupRows
 		}
 
-		if g.InTrouble() || g.Group == q.group || g.Group == q.filter || calm <= maxGroupRows {
-			pausesGroup := func(l findings.FetchLimit) bool { return l.Group == g.Group && isActivePause(&l) }
+		if hasRoom || g.Group == q.group || g.Group == q.filter {
 			v.Rows = append(v.Rows, directoryRow{
-				Group:   g.Group,
-				State:   g.State,
-				Limit:   limits[g.Group],
-				Lag:     lags[g.Group],
-				Backlog: g.Checks[findings.KeepsUp],
-				isExact: g.Group == q.filter,
-				Solved:  g.IsSolved(m.analysis.latest),
-				Lost:    g.HasLoss(m.analysis.latest),
-				Paused:  slices.ContainsFunc(m.analysis.latest.Limits, pausesGroup),
+				Group:       g.Group,
+				State:       g.State,
+				Limit:       limits[g.Group],
+				Lag:         lags[g.Group],
+				Backlog:     g.Checks[findings.KeepsUp],
+				Open:        open,
+				isInTrouble: g.InTrouble(),
+				isExact:     g.Group == q.filter,
+				Solved:      g.IsSolved(m.analysis.latest),
+				Lost:        g.HasLoss(m.analysis.latest),
+				Paused:      isPaused,
 			})
 		}
 	}
@@ -139,6 +177,15 @@ func (m *model) searchGroups(s *overview, text string) map[string]bool {
 
 	for _, w := range m.windows.Values() {
 		found[w.group] = found[w.group] || strings.Contains(strings.ToLower(w.id), text)
+	}
+
+	if text == "" { // all groups are found already, and a fleet has many members
+		return found
+	}
+	for _, actor := range m.namedMembers() {
+		if _, isListed := found[actor.group]; isListed && searchMatchesMember(text, actor.client, actor.proxy, actor.id) {
+			found[actor.group] = true
+		}
 	}
 	return found
 }

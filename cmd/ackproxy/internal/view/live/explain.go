@@ -23,8 +23,9 @@ type explainResponse struct {
 	Says       string         `json:"says"` // the state in words
 	Deliveries []deliveryView `json:"deliveries"`
 	Next       string         `json:"next"`
-	Coverage   string         `json:"coverage"` // whose logs were read
-	Missing    []string       `json:"missing"`  // what the log lacks
+	Coverage   string         `json:"coverage"`         // whose logs were read
+	Missing    []string       `json:"missing"`          // what the log lacks
+	Unread     string         `json:"unread,omitempty"` // what "explain" may know beyond this response
 }
 
 type deliveryView struct {
@@ -102,7 +103,23 @@ func (l *Live) findStories(ctx context.Context, record source.Record, group stri
 		return l.cfg.Stories(ctx, record, group)
 	}
 
-	log := source.Backlog(l.cfg.Open(ctx))
+	stories, err := searchLog(source.Backlog(l.cfg.Open(ctx)), record, group)
+	if !errors.Is(err, render.ErrNothingKnown) || l.cfg.OpenOlder == nil {
+		return stories, err
+	}
+	if l.explainAbsence(record, group) == absenceNotDelivered {
+		return nil, err
+	}
+
+	older := l.cfg.OpenOlder()
+	if older == nil {
+		return nil, err
+	}
+	return searchLog(older, record, group)
+}
+
+// searchLog searches a log to its end, and closes it.
+func searchLog(log source.Source, record source.Record, group string) ([]*story.Story, error) {
 	defer log.Close()
 
 	found, err := render.Find(log, record)
@@ -119,6 +136,11 @@ func (l *Live) buildExplainResponse(s *story.Story, withEvents bool) explainResp
 		Coverage:   render.DescribeCoverage(s.Proxies),
 		Next:       render.DescribeOutlook(s),
 		Missing:    []string{},
+	}
+
+	if isFailure(s.State) {
+		out.Unread = "This page has not read the redrive history, so the record may have been replayed or discarded " +
+			"since. With access to the brokers, the command below reads it."
 	}
 
 	if withEvents {

@@ -76,6 +76,17 @@ func (l *Lag) SilentSince() time.Time {
 	return time.Time{}
 }
 
+// WhyUnreached says why the brokers have never responded, or returns "" if they have.
+func (l *Lag) WhyUnreached() string {
+	if round := l.lastRound.Load(); round != nil && !round.heardAt.IsZero() {
+		return ""
+	}
+	if snapshot := l.latest.Load(); snapshot != nil && snapshot.Err != nil {
+		return "the brokers cannot be queried: " + snapshot.Err.Error()
+	}
+	return "the brokers have not responded yet"
+}
+
 // QueryBrokers returns a new snapshot, with the history that the timeline needs.
 func (l *Lag) QueryBrokers(ctx context.Context, brokers *kgo.Client, groups []string) *sharelag.Snapshot {
 	snapshot := sharelag.TakeSnapshot(ctx, brokers, groups...)

@@ -29,15 +29,19 @@ func (o *Outage) describe() string {
 
 // outageView is an Outage for the page. It is empty if there is none.
 type outageView struct {
-	Since        int64 `json:"since,omitempty"` // in milliseconds
-	IsCatchingUp bool  `json:"catching_up,omitempty"`
+	Since        int64  `json:"since,omitempty"` // in milliseconds
+	IsCatchingUp bool   `json:"catching_up,omitempty"`
+	Unreached    string `json:"unreached,omitempty"` // see Config
 }
 
-func (o *Outage) view() outageView {
-	if o == nil {
-		return outageView{}
+func (c *Config) outageView(o *Outage) outageView {
+	switch {
+	case o != nil:
+		return outageView{Since: o.Since.UnixMilli(), IsCatchingUp: o.IsCatchingUp}
+	case c.Unreached != nil:
+		return outageView{Unreached: c.Unreached()}
 	}
-	return outageView{Since: o.Since.UnixMilli(), IsCatchingUp: o.IsCatchingUp}
+	return outageView{}
 }
 
 // notes returns the note that comes before all others, or none if o is nil.

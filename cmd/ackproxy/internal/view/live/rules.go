@@ -135,6 +135,9 @@ func (m *model) ruleList(sets []proxystatus.RuleSet, group string) (list ruleLis
 		list.Stale = list.Stale || set.Stale
 		for _, r := range set.InForce {
 			known, _ := m.ruleTexts.Get(ruleKey{sha256: set.SHA256, name: r.Name})
+			if known.groups == nil { // the event that announced the rule may be older than the page's data
+				known.groups = groupPatterns(&r)
+			}
 			if group != "" && known.groups != nil && !pattern.MatchesAny(known.groups, group) {
 				list.Others++
 				continue
@@ -155,6 +158,14 @@ func (m *model) ruleList(sets []proxystatus.RuleSet, group string) (list ruleLis
 	}
 
 	return list
+}
+
+// groupPatterns returns nil if the rule may match any group.
+func groupPatterns(r *proxystatus.Rule) (patterns []pattern.Pattern) {
+	for _, group := range r.Groups {
+		patterns = append(patterns, pattern.Pattern(group))
+	}
+	return patterns
 }
 
 // splitProxiesByKnownStatus returns the proxies of a group that have a current status, and the names of those that may

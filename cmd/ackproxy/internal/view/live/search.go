@@ -30,7 +30,8 @@ func (l *Live) serveSearch(w http.ResponseWriter, r *http.Request) {
 
 	var result searchResult
 	if text := r.FormValue("record"); text == "" {
-		result = f.searchName(r.FormValue("name"), l.cfg.rosterOrEmpty())
+		proxies := l.cfg.rosterOrEmpty()
+		result = f.searchName(r.FormValue("name"), proxies, l.cfg.currentOpenLetters(&proxies))
 	} else {
 		record, err := source.ParseRecord(text)
 		if err != nil {
@@ -99,12 +100,12 @@ func (f *feed) groupsOfRecord(record source.Record) (receivers, readers map[stri
 
 // searchName returns the first kind of thing that has exactly this name. Only if there is none, case is ignored, and
 // then a part of a name is enough.
-func (f *feed) searchName(text string, proxies roster.Roster) searchResult {
+func (f *feed) searchName(text string, proxies roster.Roster, letters openLetters) searchResult {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 
 	lower := strings.ToLower(text)
-	names := f.model.searchableNames(proxies)
+	names := f.model.searchableNames(proxies, letters)
 	for _, matches := range []func(name string) bool{
 		func(name string) bool { return name == text },
 		func(name string) bool { return strings.EqualFold(name, text) },
@@ -128,7 +129,7 @@ func (f *feed) searchName(text string, proxies roster.Roster) searchResult {
 
 type searchableName struct{ kind, name, group string }
 
-func (m *model) searchableNames(proxies roster.Roster) (names []searchableName) {
+func (m *model) searchableNames(proxies roster.Roster, letters openLetters) (names []searchableName) {
 	add := func(kind, name, group string) {
 		names = append(names, searchableName{kind: kind, name: name, group: group})
 	}
@@ -145,11 +146,16 @@ func (m *model) searchableNames(proxies roster.Roster) (names []searchableName) 
 		add("topic", w.partitionName(), w.group)
 	}
 
-	for _, g := range m.cachedOverview(time.Now()).groups {
-		for _, member := range g.List {
-			add("member", member.Client, g.Group)
-			add("member", member.ID, g.Group)
-		}
+	for _, actor := range m.namedMembers() {
+		add("member", actor.client, actor.group)
+		add("member", actor.id, actor.group)
+	}
+
+	for _, group := range letters.groupsNeedingDecision() {
+		add("group", group, group)
+	}
+	for group := range findPauseRules(&proxies, time.Now()).namedGroups() {
+		add("group", group, group)
 	}
 
 	for _, p := range proxies.Proxies {
@@ -159,6 +165,17 @@ func (m *model) searchableNames(proxies roster.Roster) (names []searchableName) 
 		}
 	}
 	return names
+}
+
+// namedMembers returns the members whose names the page may show, also if they have left. Some come twice.
+func (m *model) namedMembers() []*member {
+	members := m.members.Values()
+	for _, facts := range m.facts.Values() {
+		for i := range facts.failed { // these outlast their members
+			members = append(members, facts.failed[i].holder)
+		}
+	}
+	return members
 }
 
 // partitionName returns the window's name within its group, such as orders/3.

@@ -29,19 +29,16 @@ type summaryView struct {
 	Since       int64  `json:"since,omitempty"`        // from when they are counted, in milliseconds
 	Incomplete  bool   `json:"incomplete,omitempty"`   // the page lacks events, so there may be more
 
-	Open *OpenDeadLetters `json:"open_dead_letters,omitempty"`
+	Open *openLettersView `json:"open_dead_letters,omitempty"`
+	// IsUnknown says that no source of the page has a group of this name.
+	IsUnknown bool `json:"unknown,omitempty"`
+	// Pause describes a pause that no member has met, and that no note reports therefore.
+	Pause string `json:"pause,omitempty"`
 
 	LastDelivery int64 `json:"last_delivery,omitempty"` // in milliseconds
 	// BeginsLate says that the log has events from before Since that the checks would cover, and that the page has not
 	// read.
 	BeginsLate bool `json:"begins_late,omitempty"`
-}
-
-// OpenDeadLetters counts the failed records of a group that still need attention.
-type OpenDeadLetters struct {
-	Records    int64 `json:"records"`
-	OldestMs   int64 `json:"oldest_ms,omitempty"` // its age
-	IsComplete bool  `json:"complete"`            // otherwise there may be more
 }
 
 // buildGroupSummary returns the summary of a group. It has only the name if the report does not know the group.

@@ -270,8 +270,12 @@ func (v *viewer) addPerSecondParts(parts map[string]any, m *model, now time.Time
 	if cfg.HasNoLog {
 		summary.dropAdviceAboutLogs()
 	}
-	if cfg.OpenDeadLetters != nil {
-		summary.Open = new(cfg.OpenDeadLetters(v.group))
+	letters := cfg.currentOpenLetters(&proxies)
+	directory := m.buildGroupDirectory(s, &v.query, &proxies, &letters)
+	summary.IsUnknown = v.group != "" && !directory.hasSelected
+	summary.Pause = directory.selectedPause
+	if !summary.IsUnknown { // a count of 0 would be an all-clear for a mistyped name
+		summary.Open = letters.viewOf(v.group, now)
 	}
 	summary.BeginsLate = summary.Since > 0 && m.analysis.missesWindowStart(report, now)
 
@@ -290,9 +294,9 @@ func (v *viewer) addPerSecondParts(parts map[string]any, m *model, now time.Time
 		"rates":     v.selectedGroupRates(m, now),
 		"proxies":   buildProxiesView(proxies, &v.query, outage != nil),
 		"rules":     m.rulesView(&proxies, v.group),
-		"directory": m.buildGroupDirectory(s, &v.query, &proxies),
+		"directory": directory,
 		"failed":    m.failedViews(v.group),
-		"outage":    outage.view(),
+		"outage":    cfg.outageView(outage),
 		"summary":   summary,
 	} {
 		if err := v.addPartIfChanged(parts, name, part); err != nil {

@@ -18,6 +18,9 @@ import { fillSentences } from './prose.js';
  * @property {boolean} [lost]
  */
 
+/** Whose records the list has. */
+let shownScope = '';
+
 /**
  * Returns the rows that the list has now, with their latest values.
  * @param {FailedRecord[]} records
@@ -35,11 +38,14 @@ function inShownOrder(records, list) {
  * @param {FailedRecord[]} records the newest first
  * @param {number} now
  * @param {string} opened the record whose history is shown
+ * @param {string} scope names the group and the connection; the rows of another scope are never held
  * @returns {void}
  */
-export function showFailed(records, now, opened) {
+export function showFailed(records, now, opened, scope) {
   const list = /** @type {HTMLElement} */ ($('failed-rows'));
-  const rows = records.length && list.matches(':hover, :has(:focus-visible)') ? inShownOrder(records, list) : records;
+  const canHold = scope === shownScope && records.length > 0 && list.children.length > 0;
+  const rows = canHold && list.matches(':hover, :has(:focus-visible)') ? inShownOrder(records, list) : records;
+  shownScope = scope;
   const isHeld = rows.length > 0 && formatPlace(rows[0]) !== formatPlace(records[0]);
   fill($('failed-remark'), { text: !rows.length ? 'None in the events that this page has read.' : isHeld ? 'Newer records appear when you leave the list.' : '' });
   list.closest('table')?.toggleAttribute('hidden', !rows.length);

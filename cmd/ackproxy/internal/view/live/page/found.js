@@ -32,7 +32,7 @@ export function showResult({ kind, groups = [], error }, view) {
     showFound(`No group on this page reads the topic of ${subject}.`);
   } else if (groups.length > 1 && kind !== 'proxy' && kind !== 'group') {
     const link = (/** @type {string} */ group) =>
-      h('a', { href: addressOf({ ...view, group }), item: group, title: group, ariaCurrent: String(group === view.group) }, short(group));
+      h('a', { href: addressOf({ ...view, group }), item: group, title: group, ariaCurrent: String(group === view.group) }, short(group, 18));
     showFound(`Several groups match ${subject}:`, groups.map(link));
   } else {
     showFound('');

@@ -1,5 +1,6 @@
 // The list of groups, the most urgent first.
 import { $, clock, fill, number, plural, repeat } from './dom.js';
+import { countText, needsDecision } from './letters.js';
 import { short } from './names.js';
 
 /**
@@ -16,9 +17,13 @@ import { short } from './names.js';
  * @property {{ kind: string, ongoing: boolean }} [underlying]
  * @property {{ accepted: number[], failed: number[] }} timeline
  */
-/** @typedef {{ group: string, state: string, limit?: string, solved?: boolean, lost?: boolean, paused?: boolean, lag?: number, backlog?: string }} Row */
+/** @typedef {{ group: string, state: string, limit?: string, solved?: boolean, lost?: boolean, paused?: boolean, lag?: number, backlog?: string,
+ *   open_dead_letters?: import('./letters.js').OpenLetters }} Row */
 /** @typedef {{ staleSince: number, hasNoLog: boolean }} Source `staleSince` is 0 while the states are current. */
 /** @typedef {{ total: number, matching: number, rows: Row[] }} Directory */
+
+/** The room for a name, in em. It may take two lines. */
+const NAME_WIDTH = 18;
 
 /**
  * Draws bars of accepted work, with the failed work on top.
@@ -61,7 +66,9 @@ const describe = ({ kind, cause_code = '' }) => (kind === 'broker' && BROKER_TRO
  * @param {Trouble | undefined} trouble
  * @returns {[string, string?]}
  */
-function stateOf({ state, limit, solved }, trouble) {
+function stateOf({ state, limit, solved, open_dead_letters: open }, trouble) {
+  if (!trouble && needsDecision(open)) return [''];
+  if (!trouble && !limit && state === 'ok' && open && !open.complete) return ['no findings'];   // dead letters may be open
   if (!trouble) return [limit ? '' : STATES[state] ?? ''];
   if (!limit || trouble.kind !== 'limited') return [(STATES[state] ?? '') + describe(trouble), trouble.kind];
   const { underlying, also } = trouble;
@@ -96,9 +103,10 @@ function showGroup(node, row, trouble, source) {
   const { group, state, limit = '' } = row, [words, kind] = currentStateOf(row, trouble, source);
   const lag = row.lag === undefined ? 'lag not known' : `lag ${number(row.lag)}`;
   fill(node, { lag: source.hasNoLog ? lag : '' });
+  fill(node, { letters: needsDecision(row.open_dead_letters) ? countText(row.open_dead_letters, 'open dead letter') : '' });
   const loss = row.lost ? TROUBLES.lost : '';
   const saysLoss = row.lost && kind === 'lost';
-  fill(node, { name: short(group, 9.5), pause: row.paused ? limit : '', loss, limit: row.paused ? '' : limit, state: saysLoss ? '' : words });
+  fill(node, { name: short(group, NAME_WIDTH), pause: row.paused ? limit : '', loss, limit: row.paused ? '' : limit, state: saysLoss ? '' : words });
   node.className = trouble ? state : 'calm';
   if (row.solved) node.className = 'ended';
   node.title = group;

@@ -23,6 +23,8 @@ const still = matchMedia('(prefers-reduced-motion: reduce)');
 let place = null;      // the partition or the record that the user has chosen; without it, the page chooses
 let chosen = null, told, skew = 0, second;
 let connection = 'connecting';
+let connections = 0;   // counts the returns of the server, which may have restarted
+let tellings = 0;      // only the latest request for a story counts
 let retellAt = 0;      // a story that took the server long is asked for again less often
 let searches = 0;      // only the latest search counts, and only while the user has chosen nothing else
 let lastSearch;        // its result, for the choice among several groups
@@ -32,6 +34,7 @@ let selectAt = 0;      // the first selection waits until then, because a part o
 const CATCH_UP_MS = 3000;
 const now = () => connection === 'live' ? state.outage?.since ?? Date.now() + skew : state.time;   // the time stops with the data
 const view = () => ({ group: query.group, search: query.filter, place });
+const isCutOff = () => Boolean(state.outage?.unreached || state.outage?.since && !state.outage.catching_up);
 const isPicked = () => place !== null && place.offset !== null;
 
 const source = server(receive, () => connect('lost'));
@@ -40,7 +43,9 @@ function receive(message, isFirst) {
   skew = message.time - Date.now();
   if (isFirst) forgetStream(message);
   if (message.open && !state.open) second = undefined;   // the texts around the grid are still those of an earlier window
+  const wasCutOff = isCutOff();
   Object.assign(state, message);
+  if (wasCutOff !== isCutOff() && !(isCutOff() && story.hasHistory)) told = null;   // a history from before an outage stays
   if (message.proxy) {
     $('cluster').textContent = message.proxy.cluster + (message.proxy.brokers ? `, ${plural(message.proxy.brokers, 'broker')}` : '');
     $('zone').textContent = `Times in ${useZone(message.proxy.utc_offset_s)}`;
@@ -49,7 +54,7 @@ function receive(message, isFirst) {
   connection = 'live';
   showStatus(connection, state);
   story.program = state.proxy.program ?? 'ackproxy';
-  const ready = !state.attention.some(note => panels.OUTAGES.includes(note.kind));
+  const ready = !state.outage.unreached && !state.attention.some(note => panels.OUTAGES.includes(note.kind));
   blank(ready && !state.directory.total && !query.group);
   if (!query.group && selectFirstGroup()) return;
   if (query.group && !query.open && state.windows.rows.length) {
@@ -69,6 +74,7 @@ function receive(message, isFirst) {
 /** Drops what earlier streams have sent, because the server may have restarted. */
 function forgetStream(first) {
   if (connection !== 'live') {
+    connections++;
     told = null;
     story.clear();
     if (!isPicked()) chosen = null;
@@ -97,13 +103,13 @@ function showPanels() {
     const summary = { ...state.summary, staleSince, hasNoLog };
     const otherGroups = state.triage.filter(one => one.state === 'ongoing' && one.group !== query.group).length;
     panels.notes(state.attention, now(), otherGroups, state.proxy, summary);
-    showSummary(summary, state.groups);
+    showSummary(summary, state.groups, state.proxy.program);
     showRules(state.rules, state.attention, state.proxy);
     showSeries(state.series);
     panels.rates(state.rates);
     showMembers(state.groups, state.attention, query.filter, $('member-sort').value);
     panels.windows(state.windows, now(), query);
-    showFailed(state.failed, now(), place ? formatPlace(place) : '');
+    showFailed(state.failed, now(), place ? formatPlace(place) : '', `${connections} ${summary.group}`);
   }
   foldAll();
 }
@@ -163,10 +169,11 @@ function legend(w) {
 
 async function tell(record) {
   const badge = n => { const canvas = h('canvas.key'); requestAnimationFrame(() => key(canvas, [0, 0, 'acquired', 1, n, 0])); return canvas; };
-  const asked = Date.now(), { open } = query;
+  const asked = Date.now(), { open } = query, telling = ++tellings;
   retellAt = Infinity;
-  const answer = state.proxy.no_log ? { absence: 'no_log' } : await source.explain(record);
-  retellAt = Date.now() + 10 * (Date.now() - asked);
+  const answer = state.proxy.no_log ? { absence: 'no_log' } : isCutOff() ? { absence: 'outage' } : await source.explain(record);
+  if (telling !== tellings) return;
+  retellAt = answer.absence === 'failed' ? 0 : Date.now() + 10 * (Date.now() - asked);   // the time of a failure says nothing about its cost
   if (chosen !== record.offset || query.group !== record.group || query.open !== open) return;
   story.show(answer, record, badge);
   story.tick(now(), grid.run(chosen)?.[5]);

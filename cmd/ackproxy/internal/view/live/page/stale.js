@@ -3,7 +3,7 @@ import { $, ago, clock, fill } from './dom.js';
 
 /**
  * @typedef {'connecting' | 'live' | 'lost' | 'frozen'} Connection
- * @typedef {{ time?: number, behind?: number, outage?: { since?: number, catching_up?: boolean } }} State
+ * @typedef {{ time?: number, behind?: number, outage?: { since?: number, catching_up?: boolean, unreached?: string } }} State
  */
 
 /**
@@ -26,6 +26,7 @@ function statusOf(connection, { time, behind, outage = {} }) {
   if (connection === 'connecting') return [connection, 'Connecting'];
   if (connection === 'lost') return [connection, time ? `Connection lost at ${clock(time)}. Trying again.` : 'No connection. Trying again.'];
   if (connection === 'frozen') return [connection, `Frozen at ${clock(time)}`];
+  if (outage.unreached) return ['outage', 'No data yet'];
   if (outage.catching_up) return ['behind', 'Catching up'];
   if (outage.since) return ['outage', `No data since ${clock(outage.since)}`];
   return behind ? ['behind', `Behind by ${ago(behind * 1000)}`] : [connection, 'Live'];
@@ -45,6 +46,8 @@ export function showStatus(connection, state) {
   let banner = '';
   if (connection === 'lost' && state.time) {
     banner = `Not current: no response from ackproxy since ${clock(state.time)}. The page shows the state at that time.`;
+  } else if (kind === 'outage' && state.outage?.unreached) {
+    banner = `No data yet: ${state.outage.unreached.replace(/\.$/, '')}. The page keeps trying.`;
   } else if (kind === 'outage') {
     banner = `Not current: an outage began at about ${clock(state.outage?.since)}. The page shows the records and members of that time.`;
   }

@@ -15,17 +15,20 @@ const ABSENCES = {
   too_old: () => ["This record is too old for this page, or went through another proxy. To search the audit log, run:", true],
   unknown: () => ["This page has no event of this record, and cannot tell whether it was delivered. To search the audit log, run:", true],
   no_log: () => ['The history of a record needs an audit topic.', false],
+  outage: () => ['The audit topic cannot be read, so this history is not available. It appears when the brokers respond again.', false],
   failed: error => [`The request for this record's history failed: ${error}. The page will try again.`, false],
 };
 
 export class Story {
   program = 'ackproxy';
+  hasHistory = false;
 
   constructor(node) { this.node = node; }
 
   /** @returns {void} */
   clear() {
     this.version = this.live = null;
+    this.hasHistory = false;
     this.node.replaceChildren();
   }
 
@@ -34,6 +37,7 @@ export class Story {
     const version = JSON.stringify([answer.absence && [answer, group, topic, partition, offset], answer.record, answer.says, answer.missing, answer.event_count, answer.limits?.map(limit => limit.text)]);
     if (version === this.version) return;
     this.version = version;
+    this.hasHistory = !answer.absence;
     this.live = null;
     const where = h('p.where', { title: topic }, `${short(topic, 12)}/${partition}/`, h('b', String(offset)));
     const here = location.host === '127.0.0.1:9464' || this.program.startsWith('kubectl ') ? '' : `--admin ${quoted(location.host)}`;
@@ -45,7 +49,7 @@ export class Story {
       const [text, hasCommand] = (ABSENCES[answer.absence] ?? ABSENCES.unknown)(answer.error);
       return this.node.replaceChildren(where, h('p.state', text), ...hasCommand ? [command] : []);
     }
-    const { says, deliveries, next, missing, coverage, event_count, ...json } = answer;
+    const { says, deliveries, next, missing, coverage, event_count, unread, ...json } = answer;
     const whole = 'explain?' + new URLSearchParams({ group, topic, partition, offset });
     const open = this.node.querySelector('details')?.open;
     const brief = text => prose(text, name => deliveries.some(d => d.client_id === name) ? short(name) : name);
@@ -56,6 +60,7 @@ export class Story {
       h('ol', deliveries.map(delivery => delivery.omitted ? omitted(delivery) : this.delivery(delivery, badge, json.proxies.length > 1)), h('li.next', h('p', brief(next)))),
       answer.limits?.length > 0 && h('div.missing', h('b', "Pauses and rate limits on this group"), answer.limits.map(limit => h('p', prose(limit.text)))),
       missing.length > 0 && h('div.missing', h('b', 'Missing from the audit log'), missing.map(text => h('p', prose(text)))),
+      unread && h('p.missing', unread),
       h('p.quiet.missing', prose(coverage)),
       command,
       h('details', { open: Boolean(open) }, h('summary', 'As JSON'), h('pre', JSON.stringify(json, null, 2)),

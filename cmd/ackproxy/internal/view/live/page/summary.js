@@ -1,5 +1,6 @@
 // The head of the selected group: its name, its lag, its dead letters and the three checks.
 import { $, clock, fill, lasting, number, plural } from './dom.js';
+import { countText, needsDecision } from './letters.js';
 import { short } from './names.js';
 
 /**
@@ -15,7 +16,9 @@ import { short } from './names.js';
  * @property {number} [lag_at] when the brokers told it
  * @property {number} [oldest_waiting_ms]
  * @property {number} [dead_letters]
- * @property {{records: number, oldest_ms?: number, complete: boolean}} [open_dead_letters]
+ * @property {import('./letters.js').OpenLetters} [open_dead_letters]
+ * @property {string} [pause] a pause that no member has met
+ * @property {boolean} [unknown] the page has no group of this name
  * @property {number} [since] from when they are counted
  * @property {boolean} [incomplete] the page lacks lines
  * @property {number} [last_delivery]
@@ -49,8 +52,11 @@ const LONG_WITHOUT_DELIVERY_MS = 30_000;
  * @param {number} now
  * @returns {string}
  */
-export function titleWithoutNotes({ checks, lag, last_delivery, begins_late, ongoing = {}, since = 0, staleSince, hasNoLog }, now) {
+export function titleWithoutNotes({ checks, lag, last_delivery, begins_late, ongoing = {}, since = 0, staleSince, hasNoLog, unknown, pause, open_dead_letters }, now) {
   if (staleSince) return `No findings until ${clock(staleSince)}, and nothing is known since`;
+  if (unknown) return 'This page does not know the group';
+  if (pause) return `The group is ${pause}`;
+  if (needsDecision(open_dead_letters)) return 'No recent findings, but dead letters need a decision';
   if (hasNoLog) return 'No findings about the backlog';
   if (ongoing.keeps_up?.includes('limited')) {
     const isIncomplete = lag === undefined || QUESTIONS.some(question => checks?.[question] === 'not_checked');
@@ -68,7 +74,8 @@ export function titleWithoutNotes({ checks, lag, last_delivery, begins_late, ong
  * @param {string} [program] how the user starts ackproxy
  * @returns {string}
  */
-export function notCovered({ checks, reasons, begins_late, since = 0, hasNoLog }, hasFindings, program = 'ackproxy') {
+export function notCovered({ checks, reasons, begins_late, since = 0, hasNoLog, unknown }, hasFindings, program = 'ackproxy') {
+  if (unknown) return 'Check its name. A group is also unknown if it has been idle, uses other proxies, or is left out by --group.';
   if (hasNoLog) {
     const reason = !hasFindings && checks?.keeps_up === 'not_checked' ? reasons?.keeps_up ?? '' : '';
     return `${reason} With an audit topic (${program} live --from), this page would also show records, members and failures.`.trim();
@@ -104,32 +111,48 @@ function lettersText({ dead_letters, incomplete }) {
 }
 
 /**
- * Returns the number of open dead letters.
+ * Returns what the number of open dead letters does not say.
  * @param {Summary} summary
+ * @param {string} program
  * @returns {string}
  */
-function openText({ open_dead_letters: open }) {
-  if (open?.complete) return number(open.records);
-  return open?.records ? `at least ${number(open.records)}` : 'not counted';
+function openRemark({ open_dead_letters: open }, program) {
+  if (open?.never_counted) return `run ${program} report -c FILE`;
+  return open?.oldest_ms ? `the oldest for ${lasting(open.oldest_ms)}` : '';
+}
+
+/**
+ * Returns the line below the name of the group.
+ * @param {Summary} summary
+ * @param {import('./members.js').Groups} members
+ * @returns {string}
+ */
+function membersText({ group, unknown, hasNoLog }, members) {
+  if (unknown) return 'unknown group';
+  if (hasNoLog) return '';
+  const own = members.rows.find(row => row.group === group);
+  if (!own) return 'no member has received records recently';
+  const removed = own.removed ? ` (${number(own.removed)} of them removed)` : '';
+  return `${plural(own.members, 'member')}${removed}, ${plural(own.held, 'record')} in flight`;
 }
 
 /**
  * Shows the head.
  * @param {Summary} summary
  * @param {import('./members.js').Groups} members
+ * @param {string} [program] how the user starts ackproxy
  * @returns {void}
  */
-export function showSummary(summary, members) {
-  const own = members.rows.find(row => row.group === summary.group);
+export function showSummary(summary, members, program = 'ackproxy') {
   const { fields } = fill($('summary'), {
-    name: short(summary.group, 14),
-    members: summary.hasNoLog ? '' : own ? `${plural(own.members, 'member')}${own.removed ? ` (${number(own.removed)} of them removed)` : ''}, ${plural(own.held, 'record')} in flight` : 'no member has received records recently',
+    name: short(summary.group, 18),
+    members: membersText(summary, members),
     lag: summary.lag === undefined ? 'not known' : number(summary.lag),
     lag_remark: lagRemark(summary),
     letters: lettersText(summary),
     letters_remark: summary.since ? `since ${clock(summary.since)}` : '',
-    open: openText(summary),
-    open_remark: summary.open_dead_letters?.oldest_ms ? `the oldest for ${lasting(summary.open_dead_letters.oldest_ms)}` : '',
+    open: countText(summary.open_dead_letters),
+    open_remark: openRemark(summary, program),
   });
   $('open-dead-letters')?.toggleAttribute('hidden', !summary.open_dead_letters);
   fields.name.title = summary.group;
