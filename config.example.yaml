@@ -149,7 +149,7 @@ audit:
   client_addresses: true
   # delivery limit to assume for a group if neither the brokers nor delivery_limits give one; a higher delivery
   # count that is seen replaces it
-  delivery_limit: 5
+  # delivery_limit: 5
   # share.delivery.count.limit by group, for when no dlq policy can read it from the brokers
   delivery_limits: {}
   # an additional sink, for use in an environment variable: a value as for --audit, or an entry of sinks on one line
@@ -216,6 +216,7 @@ log:
 # before dlq
 rules: ""
 
-# an additional policy, for use in an environment variable: an entry of policies on one line, or none. It runs last.
-# If policies already has the same builtin, that policy runs instead, and inherits the payload setting
+# an additional policy, for use in an environment variable: an entry of policies on one line, or none. It is added
+# to the end of policies. If policies already has the same builtin, that policy runs instead, and inherits the
+# payload setting
 extra_policy: ""
