@@ -216,6 +216,7 @@ log:
 # before dlq
 rules: ""
 
-# an additional policy, for use in an environment variable: an entry of policies on one line, or none. It runs last.
-# If policies already has the same builtin, that policy runs instead, and inherits the payload setting
+# an additional policy, for use in an environment variable: an entry of policies on one line, or none. It is added
+# to the end of policies. If policies already has the same builtin, that policy runs instead, and inherits the
+# payload setting
 extra_policy: ""

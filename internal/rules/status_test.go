@@ -16,8 +16,8 @@ func TestStatusNamesTheGroupsThatARulePauses(t *testing.T) {
 
 	var got []string
 	for _, rule := range newRig(t, config, Options{}).rules.Status().InForce {
-		if rule.Pauses != nil {
-			got = append(got, fmt.Sprintf("%s %v %d", rule.Name, rule.Pauses, rule.Until.Year()))
+		if rule.PausesGroups {
+			got = append(got, fmt.Sprintf("%s %v %d", rule.Name, rule.Groups, rule.Until.Year()))
 		}
 	}
 	if want := []string{"whole [billing] 2999"}; !slices.Equal(got, want) {

@@ -15,7 +15,8 @@ import (
 func TestPausedGroupIsNamedWithOrWithoutMembers(t *testing.T) {
 	t.Parallel()
 	now := time.Now()
-	rule := proxystatus.Rule{Name: "stop", Pauses: []string{"billing"}, Until: now.Add(25 * time.Minute)}
+	rule := proxystatus.Rule{Name: "stop", Groups: []string{"billing"}, PausesGroups: true}
+	rule.Until = now.Add(25 * time.Minute)
 	rules := []proxystatus.RuleSet{{InForce: []proxystatus.Rule{rule}}}
 	r := roster.Roster{Time: now, Proxies: []roster.Proxy{{Name: "a", Status: &proxystatus.Status{Rules: rules}}}}
 	wantCells := func(want ...string) {
