@@ -51,7 +51,8 @@ type DiscardResult struct {
 }
 
 // Discard records in the history that the selected dead letters need no replay. That covers every dead letter and list
-// entry of the same source record and group. It deletes nothing, commits no offsets, and can safely be repeated.
+// entry of the same source record and group, except a later failure of a record whose dead letters were uncertain. It
+// deletes nothing, commits no offsets, and can safely be repeated.
 func Discard(ctx context.Context, o DiscardOptions) (DiscardResult, error) {
 	if o.Warn == nil {
 		o.Warn = func(string) {}
@@ -64,6 +65,10 @@ func Discard(ctx context.Context, o DiscardOptions) (DiscardResult, error) {
 	err := d.discardAll(ctx)
 	if d.replayed > 0 {
 		o.Warn(fmt.Sprintf("records that were already replayed: %d (a discard does not take their copies back)", d.replayed))
+	}
+	if d.unjudged > 0 {
+		o.Warn(fmt.Sprintf("records that may have failed for good, because the delivery limit of their group is not "+
+			"known: %d (--include discarded still replays them)", d.unjudged))
 	}
 	return d.result, err
 }
@@ -93,6 +98,7 @@ type discarder struct {
 	matching          []failure // they match onLetter, and their state is known at the end of the topic
 
 	replayed int // discarded records that were replayed before
+	unjudged int // discarded records that are unconfirmed for lack of a delivery limit
 
 	unchecked []*deadLetter // dead letters whose record must be checked in the topic Reread
 }
@@ -206,9 +212,15 @@ func (d *discarder) queueDiscardEntry(dead *deadLetter) {
 	if targets, _ := d.catalog.replays.find(dead.source, dead.Group); len(targets) > 0 {
 		d.replayed++
 	}
+	if d.Filter.NeedsHistory() && dead.unconfirmed && d.catalog.limits.limitOf(dead.Group) == 0 {
+		d.unjudged++
+	}
 
 	entry := dead.source
 	entry.Kind = history.Discarded
+	if last := d.catalog.limits.lastFailure(dead); last.count != certainCount {
+		entry.MaxDeliveryCount = last.count
+	}
 	entry.Target = ""
 	entry.IsExact = true
 	entry.User = d.User
@@ -257,6 +269,8 @@ type discardEntry struct {
 	checksum       uint32
 	isExact        bool
 	failedAt       int64 // milliseconds since 1970
+
+	maxDeliveryCount int16
 }
 
 func newDiscardKey(entry *history.Entry) discardKey {
@@ -273,6 +287,8 @@ func (c *catalog) addDiscard(entry *history.Entry) {
 		checksum: entry.Checksum,
 		isExact:  entry.IsExact,
 		failedAt: entry.Value,
+
+		maxDeliveryCount: entry.MaxDeliveryCount,
 	}
 	if !slices.Contains(c.discards[key], d) { // a run reads the history twice
 		c.discards[key] = append(c.discards[key], d)
@@ -295,6 +311,8 @@ func (c *catalog) findDiscard(dead *deadLetter) *discardEntry {
 		switch {
 		case !anyGroup && d.group.Value() != dead.Group:
 			return false
+		case d.precedesFailure(dead):
+			return false
 		case d.isExact && areKnownAndDifferent(d.checksum, dead.source.Checksum):
 			return false
 		case topicID != "" && dead.source.TopicID != "":
@@ -311,6 +329,15 @@ func (c *catalog) findDiscard(dead *deadLetter) *discardEntry {
 		return nil
 	}
 	return &discards[index]
+}
+
+// precedesFailure reports whether the record was delivered again after the discarded dead letters, and has failed.
+func (d *discardEntry) precedesFailure(dead *deadLetter) bool {
+	isListEntry := dead.dlqTopic == ""
+	if d.maxDeliveryCount == 0 || isListEntry {
+		return false
+	}
+	return !dead.LimitUnknown || dead.DeliveryCount > d.maxDeliveryCount
 }
 
 // recordExistedAt reports whether the record is known to have been produced, or to have failed, before a time.

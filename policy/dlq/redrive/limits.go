@@ -105,13 +105,19 @@ func (l *deliveryLimits) addFailure(dead *deadLetter) {
 		return
 	}
 
-	failed := failedDelivery{atMs: dead.Time.UnixMilli(), count: certainCount}
+	l.lastFailures[dead.recordHash()] = l.lastFailure(dead)
+}
+
+// lastFailure returns the highest delivery among a dead letter and the known ones of its record.
+func (l *deliveryLimits) lastFailure(dead *deadLetter) failedDelivery {
+	last := failedDelivery{atMs: dead.Time.UnixMilli(), count: certainCount}
 	if dead.LimitUnknown {
-		failed.count = dead.DeliveryCount
+		last.count = dead.DeliveryCount
 	}
-	if key := dead.recordHash(); failed.count > l.lastFailures[key].count {
-		l.lastFailures[key] = failed
+	if other := l.lastFailures[dead.recordHash()]; other.count > last.count {
+		return other
 	}
+	return last
 }
 
 // readFromBrokers reads the limits that the dead letters so far need, and reports whether one has changed. A missing
@@ -149,10 +155,7 @@ func (l *deliveryLimits) isUnconfirmed(dead *deadLetter) bool {
 		return false
 	}
 
-	last := failedDelivery{atMs: dead.Time.UnixMilli(), count: dead.DeliveryCount}
-	if other := l.lastFailures[dead.recordHash()]; other.count > last.count {
-		last = other
-	}
+	last := l.lastFailure(dead)
 	if limit := l.limitOf(dead.Group); limit > 0 {
 		return int(last.count) < limit
 	}

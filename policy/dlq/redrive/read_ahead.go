@@ -85,6 +85,11 @@ func (r *redriver) selectInIndex(ctx context.Context, l indexedLetter, onState F
 	if !isSelected {
 		return nil
 	}
+	if limits := &r.catalog.limits; limits.needsHigherCounts(&dead) && limits.lastFailure(&dead).count != certainCount {
+		r.warnOnce(fmt.Sprintf("the delivery limit of the group %q is not known, so jobs count as failed from their "+
+			"fifth attempt on: if the limit is higher, finished jobs run again (allow DescribeConfigs on the group and "+
+			"the cluster, or write audit.delivery_limits)", dead.Group))
+	}
 	_, err := r.lookupTargetTopic(ctx, dead.source.Target)
 	return err
 }

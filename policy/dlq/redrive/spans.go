@@ -139,14 +139,16 @@ func (p partitionSpans) skipRemovedOffsets(ctx context.Context, client *kafkarea
 	return nil
 }
 
-// advancePast marks a record as read. It reports whether the record is within its span and is not a control record.
+// advancePast marks a record as read. It reports whether the record is new, within its span and no control record.
+// After a rebalance, the consumer starts again at the committed offset, which a skipped dead letter may hold back.
 func (p partitionSpans) advancePast(r *kgo.Record) (isDataInSpan bool) {
 	s := p[topicPartition{topic: r.Topic, partition: r.Partition}]
 	if s == nil { // the partition was created after the start
 		return false
 	}
+	isNew := r.Offset >= s.next
 	s.next = max(s.next, min(r.Offset+1, s.end))
-	return s.start <= r.Offset && r.Offset < s.end && !r.Attrs.IsControl()
+	return isNew && s.start <= r.Offset && r.Offset < s.end && !r.Attrs.IsControl()
 }
 
 // capEndsAt leaves out the records that have arrived since an earlier reading of the same topic.

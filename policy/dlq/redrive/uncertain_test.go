@@ -207,3 +207,32 @@ func TestReadGivesEachLetterOnceBeyondItsMemory(t *testing.T) {
 		t.Errorf("got the states %v, want %v", states, want)
 	}
 }
+
+// The job of an unconfirmed dead letter may still be waiting for its next delivery.
+func TestDiscardOfUnconfirmedLettersHidesNoLaterFailure(t *testing.T) {
+	r := newOpenRig(t)
+	put(t, r.client, r.failed(0, 2, 9), r.failed(1, 2, 9), r.failed(2, 2, 9), r.failed(2, 3, 8), r.failed(3, 2, 9))
+	r.discard("", "state=unconfirmed")
+	r.wantStates(0, 0)
+
+	rejected := r.letter("billing", 1, letter.Full)
+	sameDelivery := r.failed(3, 2, 9)
+	put(t, r.client, r.failed(0, 5, 1), rejected, sameDelivery)
+	r.wantStates(2, 0)
+
+	r.discard("")
+	r.wantStates(0, 0)
+}
+
+func TestRecordThatIsFetchedAgainCountsOnce(t *testing.T) {
+	spans := partitionSpans{{topic: "dlq.orders"}: {end: 3}}
+	var taken []int64
+	for _, offset := range []int64{0, 1, 0, 1, 2} {
+		if spans.advancePast(&kgo.Record{Topic: "dlq.orders", Offset: offset}) {
+			taken = append(taken, offset)
+		}
+	}
+	if want := []int64{0, 1, 2}; !slices.Equal(taken, want) {
+		t.Errorf("got the offsets %v, want %v", taken, want)
+	}
+}

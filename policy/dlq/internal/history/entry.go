@@ -61,6 +61,9 @@ type Entry struct {
 	// IsExact limits a discard to the record with Checksum. A discard of 0.11.0 covers all records at its offset,
 	// because that release wrote one entry for all of them.
 	IsExact bool
+	// MaxDeliveryCount limits a discard to the uncertain dead letters up to that count, because their record may fail
+	// again. 0: the discard covers all dead letters of the record.
+	MaxDeliveryCount int16
 	// User is who has replayed or discarded the record, as the writer claims. It may be empty.
 	User string
 	// Note is why the user has discarded the record. It may be empty.
@@ -87,6 +90,7 @@ const MaxNoteBytes = 500
 
 const (
 	exactHeader  = "ackproxy.exact"
+	countHeader  = "ackproxy.max_delivery_count"
 	userHeader   = "ackproxy.user"
 	noteHeader   = "ackproxy.note"
 	groupsHeader = "ackproxy.groups"
@@ -106,6 +110,10 @@ func (e *Entry) Record() *kgo.Record {
 	record := &kgo.Record{Topic: Topic, Key: key, Value: strconv.AppendInt(nil, e.Value, 10)}
 	if e.IsExact {
 		record.Headers = append(record.Headers, kgo.RecordHeader{Key: exactHeader, Value: []byte("true")})
+	}
+	if e.MaxDeliveryCount > 0 {
+		count := strconv.AppendInt(nil, int64(e.MaxDeliveryCount), 10)
+		record.Headers = append(record.Headers, kgo.RecordHeader{Key: countHeader, Value: count})
 	}
 	if user := username.Clean(e.User); user != "" {
 		record.Headers = append(record.Headers, kgo.RecordHeader{Key: userHeader, Value: []byte(user)})
@@ -138,6 +146,7 @@ func Parse(r *kgo.Record) (Entry, error) {
 	offset, err2 := strconv.ParseInt(fields[5], 10, 64)
 	checksum, err3 := strconv.ParseUint(fields[6], 16, 32)
 	value, err4 := strconv.ParseInt(string(r.Value), 10, 64)
+	maxDeliveryCount, _ := strconv.ParseInt(headerValue(r, countHeader), 10, 16) // 0 without the header
 	return Entry{
 		Kind:      Kind(fields[1]),
 		Topic:     fields[2],
@@ -153,6 +162,8 @@ func Parse(r *kgo.Record) (Entry, error) {
 		Note:      username.CleanText(headerValue(r, noteHeader), MaxNoteBytes),
 		ForGroups: GroupList(headerValue(r, groupsHeader)),
 		Originals: parseOriginals(headerValue(r, originalsHeader)),
+
+		MaxDeliveryCount: int16(maxDeliveryCount),
 	}, cmp.Or(err1, err2, err3, err4)
 }
 

@@ -14,8 +14,8 @@ import (
 
 const unconfirmedAdvice = "A dead letter is unconfirmed if its delivery count is not known to be the group's delivery " +
 	"limit, so the job may have run again, and finished. If this user may not read the limit, first allow it " +
-	"DescribeConfigs on the group and the cluster, or write the limit as group.delivery_limit in the policy's config. " +
-	"The dead letters of failed jobs then become open, and the others can be discarded."
+	"DescribeConfigs on the group and the cluster, or write each group's limit in audit.delivery_limits. " +
+	"The dead letters of failed jobs then become open. The others can be discarded, unless the limit was raised since."
 
 func printAcceptedLateRows(out io.Writer, rows []redrive.Row) {
 	for _, r := range rows {

@@ -240,7 +240,7 @@ func TestUnreadableLimitLosesNoRecord(t *testing.T) {
 		r.stop(syscall.SIGTERM)
 		r.wantLetter("release_at_limit", "delivery_limit")
 		out, _ := clitest.Command(t, "dlq", "inspect", "--bootstrap", r.broker.ListenAddrs()[0]).CombinedOutput()
-		for _, want := range []string{"--include delivery_limit", "DescribeConfigs", "group.delivery_limit"} {
+		for _, want := range []string{"--include delivery_limit", "DescribeConfigs", "audit.delivery_limits"} {
 			if !strings.Contains(string(out), want) {
 				t.Errorf("dlq inspect: want %q in\n%s", want, out)
 			}
