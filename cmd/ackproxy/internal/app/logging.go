@@ -91,8 +91,13 @@ func (a *App) logRemainingSpools() {
 	if a.config.State.Ephemeral {
 		consequence = "they are lost with the pod, unless only this container restarts"
 	}
+	ofFailedRecords := dlq.SpoolsOfFailedRecords(a.config.State.Dir)
 	for _, name := range dlq.Spools(a.config.State.Dir) {
-		a.log.Error().Str("policy", name).Str("spool", dlq.SpoolDir(a.config.State.Dir, name)).
+		level := zerolog.WarnLevel
+		if slices.Contains(ofFailedRecords, name) {
+			level = zerolog.ErrorLevel
+		}
+		a.log.WithLevel(level).Str("policy", name).Str("spool", dlq.SpoolDir(a.config.State.Dir, name)).
 			Msg("dead letters remain in the spool: " + consequence)
 	}
 }

@@ -20,7 +20,8 @@ const unsureQueueSuffix = "!unsure"
 // ErrUnsureOverflow means that quiet dead letters have used up their share of the spool.
 var ErrUnsureOverflow = errors.New("uncertain dead letters for topics that deny access fill a tenth of the spool")
 
-func isUnsureQueue(queue string) bool { return strings.HasSuffix(queue, unsureQueueSuffix) }
+// IsUnsureQueue reports whether a queue has such dead letters.
+func IsUnsureQueue(queue string) bool { return strings.HasSuffix(queue, unsureQueueSuffix) }
 
 // IsDenied reports whether the topic of a dead letter denies access, as far as produceErr and the spool show.
 func (o *Outbox) IsDenied(deadLetter *letter.Record, produceErr error) bool {
@@ -40,7 +41,7 @@ func (o *Outbox) isQueueDenied(queue string) bool {
 	return health != nil && produce.IsDenied(health.failure)
 }
 
-func (o *Outbox) isQuiet(queue string) bool { return isUnsureQueue(queue) && o.isQueueDenied(queue) }
+func (o *Outbox) isQuiet(queue string) bool { return IsUnsureQueue(queue) && o.isQueueDenied(queue) }
 
 // Quiet returns the number of quiet dead letters, and their size in bytes.
 func (o *Outbox) Quiet() (count int, bytes int64) { return o.sumQueues(o.isQuiet) }

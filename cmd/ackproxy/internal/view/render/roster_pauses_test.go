@@ -45,3 +45,11 @@ func TestPauseForDeadLettersNamesItsCause(t *testing.T) {
 		t.Errorf("got the remarks %s, want the cause %q", got, cause)
 	}
 }
+
+func TestUncertainDeadLettersInTheSpoolAreCounted(t *testing.T) {
+	t.Parallel()
+	got := spoolsText([]proxystatus.Letters{{UncertainDenied: 2}, {UncertainDenied: 1}}, 0, time.Now())
+	if want := "3 uncertain (their topic denies access)"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
