@@ -108,6 +108,7 @@ var ackproxyHeaderNames = func() map[string]bool {
 		HeaderID, HeaderReason, HeaderHops, HeaderTime, HeaderTopicID, HeaderTimestamp, HeaderTimestampType,
 		HeaderMember, HeaderClientID,
 		HeaderPrincipal, HeaderPayload, HeaderMissing, HeaderAPI, HeaderAuditRef, HeaderVersion, headerUncertain, headerCause,
+		headerFirstOffset,
 		kipTopic, kipPartition, kipOffset, kipGroup, kipCount, kipMessage,
 		springTopic, springPartition, springOffset, springTimestamp, springTimestampType, springGroup, springMessage,
 		springException, springStackTrace,

@@ -61,6 +61,7 @@ func Read(headers []policy.RecordHeader) (info Info, isDeadLetter bool) {
 
 	if inherited {
 		info.Hops++
+		info.readAppendedTime(headers)
 	}
 
 	info.setSourceFromID()

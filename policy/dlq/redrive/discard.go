@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/ackproxy/ackproxy/internal/kafka/kafkaread"
+	"github.com/ackproxy/ackproxy/internal/util/english"
 	"github.com/ackproxy/ackproxy/internal/util/username"
 	"github.com/ackproxy/ackproxy/policy/dlq/internal/history"
 	"github.com/ackproxy/ackproxy/policy/dlq/letter"
@@ -44,15 +45,17 @@ type DiscardResult struct {
 	Read       int64  `json:"read"`
 	Discarded  int64  `json:"discarded"`
 	Duplicates int64  `json:"duplicates"` // dead letters whose record was already discarded for their group
+	Replayed   int64  `json:"replayed"`   // dead letters that are left as they are, because their record was replayed
+	Accepted   int64  `json:"accepted"`   // dead letters that are left, because their group has accepted the record
 	Filtered   int64  `json:"filtered"`
 	Unreadable int64  `json:"unreadable"` // records that are not dead letters, or that a newer ackproxy has written
 	// Unchecked counts the filtered dead letters that may match, but lack the key or header that the filter needs.
 	Unchecked int64 `json:"unchecked"`
 }
 
-// Discard records in the history that the selected dead letters need no replay. That covers every dead letter and list
-// entry of the same source record and group, except a later failure of a record whose dead letters were uncertain. It
-// deletes nothing, commits no offsets, and can safely be repeated.
+// Discard records in the history that the selected dead letters need no replay, unless they are closed already. That
+// covers every dead letter and list entry of the same source record and group, except a later failure of a record whose
+// dead letters were uncertain. It deletes nothing, commits no offsets, and can safely be repeated.
 func Discard(ctx context.Context, o DiscardOptions) (DiscardResult, error) {
 	if o.Warn == nil {
 		o.Warn = func(string) {}
@@ -63,12 +66,9 @@ func Discard(ctx context.Context, o DiscardOptions) (DiscardResult, error) {
 
 	d := discarder{DiscardOptions: o, now: time.Now(), result: DiscardResult{Topic: o.Topic, DryRun: o.DryRun}}
 	err := d.discardAll(ctx)
-	if d.replayed > 0 {
-		o.Warn(fmt.Sprintf("records that were already replayed: %d (a discard does not take their copies back)", d.replayed))
-	}
 	if d.unjudged > 0 {
-		o.Warn(fmt.Sprintf("records that may have failed for good, because the delivery limit of their group is not "+
-			"known: %d (--include discarded still replays them)", d.unjudged))
+		o.Warn(fmt.Sprintf("the jobs of %s may have failed for good, because their group's delivery limit is not known "+
+			"(to replay them after all, add \"--include discarded\" to a redrive)", english.Count(d.unjudged, "dead letter")))
 	}
 	return d.result, err
 }
@@ -97,7 +97,6 @@ type discarder struct {
 	onLetter, onState Filter
 	matching          []failure // they match onLetter, and their state is known at the end of the topic
 
-	replayed int // discarded records that were replayed before
 	unjudged int // discarded records that are unconfirmed for lack of a delivery limit
 
 	unchecked []*deadLetter // dead letters whose record must be checked in the topic Reread
@@ -205,12 +204,16 @@ func (d *discarder) discardMatchingLetters(ctx context.Context) error {
 }
 
 func (d *discarder) queueDiscardEntry(dead *deadLetter) {
-	if d.catalog.isDiscarded(dead) {
+	switch dead.state() {
+	case stateReplayed:
+		d.result.Replayed++
+		return
+	case stateDiscarded:
 		d.result.Duplicates++
 		return
-	}
-	if targets, _ := d.catalog.replays.find(dead.source, dead.Group); len(targets) > 0 {
-		d.replayed++
+	case stateAccepted:
+		d.result.Accepted++
+		return
 	}
 	if d.Filter.NeedsHistory() && dead.unconfirmed && d.catalog.limits.limitOf(dead.Group) == 0 {
 		d.unjudged++

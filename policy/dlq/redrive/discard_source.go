@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"time"
 
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/dlq/letter"
@@ -11,13 +12,17 @@ import (
 
 // This file applies the filter of a discard to the source records of dead letters that lack their key or headers.
 
+// mayMatchWithPayload reports whether a dead letter meets all conditions for which it has the fields.
+func (f Filter) mayMatchWithPayload(dead *deadLetter, now time.Time) bool {
+	return !slices.ContainsFunc(f.terms, func(t filterTerm) bool {
+		isUnknown := t.needsPayload() && dead.lacksField(t.key)
+		return !isUnknown && !t.match(dead, now)
+	})
+}
+
 // trackIfFilterNeedsPayload counts a dead letter that the filter has passed over only for lack of a field.
 func (d *discarder) trackIfFilterNeedsPayload(dead *deadLetter) {
-	excludes := func(t filterTerm) bool {
-		isUnknown := t.needsPayload() && dead.lacksField(t.key)
-		return !isUnknown && !t.match(dead, d.now)
-	}
-	if dead.discarded || slices.ContainsFunc(d.onLetter.terms, excludes) {
+	if dead.isClosed() || !d.onLetter.mayMatchWithPayload(dead, d.now) {
 		return
 	}
 

@@ -5,10 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
-
-	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/ackproxy/ackproxy/policy/dlq/internal/history"
 )
@@ -44,6 +43,10 @@ func (f failedGroups) groupBit(topic, group string) uint16 {
 type topicReaders struct {
 	byTopic     map[string][]string // sorted
 	hiddenCause string              // why further groups may read them; empty: there are no others
+	// skipTarget has the stopped groups of Options.To that would begin after the replayed records. It is sorted.
+	skipTarget []string
+	// mayHideTarget is set if the brokers are known to hide groups, so that one of these may read Options.To.
+	mayHideTarget bool
 
 	hasOtherDLQTopics, hasIdleGroups bool // what askBeforeRefusing has added
 }
@@ -54,33 +57,56 @@ func (r *redriver) loadReaders(ctx context.Context) error {
 		return nil
 	}
 
-	byTopic, err := r.listGroupsByTopic(ctx)
+	partitionCounts := maps.Clone(r.catalog.partitionCounts)
+	maps.DeleteFunc(partitionCounts, func(topic string, _ int32) bool {
+		_, isSource := r.failedGroups[topic]
+		return !isSource && r.targets[topic] == nil
+	})
+
+	usage, err := readGroupUsage(ctx, r.client, r.listGroups(ctx), partitionCounts)
 	err = errors.Join(r.listGroupsErr, err)
+	skipTarget, targetErr := r.findGroupsThatSkipTarget(ctx, usage)
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	if kerr.IsRetriable(err) && !r.IgnoreGroups { // an outage must not switch the check off
-		return fmt.Errorf("find the groups that would receive the records: %w", err)
+	if (isOutage(err) || targetErr != nil) && !r.IgnoreGroups { // an outage must not switch the check off
+		return fmt.Errorf("find the groups that would receive the records: %w", cmp.Or(targetErr, err))
 	}
 
-	hiddenCause := cmp.Or(r.explainHiddenGroups(ctx), explainUndescribedGroups(err))
+	byTopic := usage.readersByTopic()
+	if _, isSource := r.failedGroups[r.To]; r.To != "" && !isSource {
+		// A busy group may read its retry topic only now and then.
+		byTopic[r.To] = append(byTopic[r.To], usage.groupsWithOffset(r.To)...)
+	}
+
+	hiddenCause := explainHiddenGroups(ctx, r.client, r.Client)
+	mayHideTarget := err != nil || (hiddenCause != "" && hiddenCause != mayBeOpenCluster)
+	hiddenCause = cmp.Or(hiddenCause, explainUndescribedGroups(err))
 	if hiddenCause != "" { // its dead letters show that a hidden group reads a topic
 		for topic, names := range r.failedGroups {
-			byTopic[topic] = append(byTopic[topic], names...)
+			byTopic[topic] = append(byTopic[topic], slices.DeleteFunc(slices.Clone(names), func(group string) bool {
+				return usage.hasMovedOff(group, topic)
+			})...)
 		}
 	}
 
 	for topic, names := range byTopic {
 		byTopic[topic] = slices.DeleteFunc(sortedSet(names), r.isLeftOverFromTool)
 	}
-	r.readers = &topicReaders{byTopic: byTopic, hiddenCause: hiddenCause}
+	r.readers = &topicReaders{
+		byTopic: byTopic, hiddenCause: hiddenCause, skipTarget: skipTarget, mayHideTarget: mayHideTarget,
+	}
 	return nil
 }
 
-// isLeftOverFromTool reports whether a group belongs to a redrive, or to a console consumer that has ended.
-func (r *redriver) isLeftOverFromTool(group string) bool {
-	isConsole := group == "console-share-consumer" || strings.HasPrefix(group, "console-consumer-")
-	return strings.HasPrefix(group, groupPrefix) || (isConsole && r.groups[group].State == "Empty")
+func (r *redriver) isLeftOverFromTool(group string) bool { return isLeftOverFromTool(group, r.groups) }
+
+// withoutGroups returns the groups that are not among the ignored ones.
+func withoutGroups(groups, ignored []string) []string {
+	if len(ignored) == 0 {
+		return groups
+	}
+	return slices.DeleteFunc(slices.Clone(groups), func(group string) bool { return slices.Contains(ignored, group) })
 }
 
 // findRepeatingGroups returns the groups that would get the record of a dead letter a second time, although it has not
@@ -110,7 +136,8 @@ func (r *redriver) findServedGroups(dead *deadLetter) history.GroupList {
 	_, state, _ := r.index.lookupState(&dead.source)
 	var served []string
 	for i, group := range r.failedGroups[dead.Topic] {
-		readsTarget := r.readers != nil && slices.Contains(r.readers.byTopic[dead.source.Target], group)
+		readsTarget := r.readers != nil && slices.Contains(r.readers.byTopic[dead.source.Target], group) &&
+			!slices.Contains(r.readers.skipTarget, group)
 		if state.selectedGroupBits&(1<<i) != 0 || readsTarget {
 			served = append(served, group)
 		}
@@ -121,21 +148,22 @@ func (r *redriver) findServedGroups(dead *deadLetter) history.GroupList {
 	return history.JoinGroups(served)
 }
 
-// findUnsubscribedGroups returns the groups that wait for the record of a dead letter, if no group reads Options.To. By
-// default, a group that subscribes later begins after the record. A group of another cluster is not returned, because
-// somebody has to copy the record there.
-func (r *redriver) findUnsubscribedGroups(dead *deadLetter) []string {
-	target := dead.source.Target
-	if target == dead.Topic || len(r.readers.byTopic[target]) > 0 || r.readers.hiddenCause != "" {
-		return nil
+// findUnsubscribedGroups returns the groups that would miss the record of a dead letter in Options.To, except those that
+// the user has named. By default, a group begins after the records that it finds in a partition that is new to it. A
+// group of another cluster is not returned, because somebody has to copy the record there.
+func (r *redriver) findUnsubscribedGroups(dead *deadLetter) (groups []string) {
+	_, isListed := r.groups[dead.Group]
+	switch target := dead.source.Target; {
+	case target == dead.Topic:
+	case len(r.readers.skipTarget) > 0:
+		groups = r.readers.skipTarget
+	case len(r.readers.byTopic[target]) > 0 || r.readers.mayHideTarget:
+	case dead.Group == "":
+		groups = r.readers.byTopic[dead.Topic]
+	case isListed:
+		groups = []string{dead.Group}
 	}
-	if dead.Group == "" {
-		return r.readers.byTopic[dead.Topic]
-	}
-	if _, isListed := r.groups[dead.Group]; isListed {
-		return []string{dead.Group}
-	}
-	return nil
+	return withoutGroups(groups, r.IgnoredGroups)
 }
 
 // skipIfWrongGroupsReceive counts a dead letter as skipped if its record would reach the wrong groups, or none. It
@@ -144,6 +172,7 @@ func (r *redriver) skipIfWrongGroupsReceive(counts *Result, dead *deadLetter, re
 	if r.IgnoreGroups {
 		return false
 	}
+	repeating = withoutGroups(repeating, r.IgnoredGroups)
 
 	target := dead.source.Target
 	isFromDLQ := dead.record.Topic != "" // and not read from its source topic, which has no committed offsets

@@ -9,21 +9,26 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// This file has the slow questions that a run asks only before it would refuse a record. An answer that is missing
-// leaves the refusal in place.
+// This file has the slow questions that a run asks only before it would refuse a record. If the brokers fail to respond,
+// the refusal stays in place.
 
 // askBeforeRefusing widens what the run knows about the receivers of a dead letter's record, once for each plan.
 func (r *redriver) askBeforeRefusing(ctx context.Context, dead *deadLetter, key indexKey) {
 	if r.IgnoreGroups {
 		return
 	}
-	if !r.readers.hasOtherDLQTopics && len(r.findRepeatingGroups(dead, r.index.states[key].groupBits)) > 0 {
+	repeating := withoutGroups(r.findRepeatingGroups(dead, r.index.states[key].groupBits), r.IgnoredGroups)
+	if !r.readers.hasOtherDLQTopics && len(repeating) > 0 {
 		r.readers.hasOtherDLQTopics = true
 		r.addFailuresInOtherDLQTopics(ctx)
 	}
 	if !r.readers.hasIdleGroups && len(r.findUnsubscribedGroups(dead)) > 0 {
 		r.readers.hasIdleGroups = true
-		r.readers.byTopic[dead.source.Target] = r.findIdleShareGroups(ctx, dead.source.Target)
+		if stopped := withoutGroups(r.readers.skipTarget, r.IgnoredGroups); len(stopped) > 0 {
+			r.warnOnce(describeSkippedTarget(stopped, r.To))
+		} else {
+			r.readers.byTopic[dead.source.Target] = r.findIdleShareGroups(ctx, dead.source.Target)
+		}
 	}
 }
 
@@ -57,26 +62,14 @@ func (r *redriver) addFailuresInOtherDLQTopics(ctx context.Context) {
 func (r *redriver) findIdleShareGroups(ctx context.Context, topic string) (idle []string) {
 	for name, group := range r.groups {
 		isIdle := strings.EqualFold(group.GroupType, "share") && group.State == "Empty" && !r.isLeftOverFromTool(name)
-		if isIdle && !r.isKnownToStartAtLatest(ctx, name) && r.hasSubscribed(ctx, name, topic) {
+		if !isIdle {
+			continue
+		}
+		if skips, err := skipsEarlierRecords(ctx, r.client, name); err == nil && !skips && r.hasSubscribed(ctx, name, topic) {
 			idle = append(idle, name)
 		}
 	}
 	return sortedSet(idle)
-}
-
-func (r *redriver) isKnownToStartAtLatest(ctx context.Context, group string) bool {
-	request := kmsg.NewPtrDescribeConfigsRequest()
-	request.Resources = []kmsg.DescribeConfigsRequestResource{{
-		ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: group,
-		ConfigNames: []string{"share.auto.offset.reset"},
-	}}
-	response, err := request.RequestWith(ctx, r.client)
-	if err != nil || len(response.Resources) != 1 {
-		return false
-	}
-	return slices.ContainsFunc(response.Resources[0].Configs, func(c kmsg.DescribeConfigsResponseResourceConfig) bool {
-		return c.Value != nil && *c.Value == "latest"
-	})
 }
 
 // hasSubscribed names no topic in its request, because the broker then answers with those that the group has read.

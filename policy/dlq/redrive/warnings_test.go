@@ -9,23 +9,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-func TestDiscardAfterAReplayWarns(t *testing.T) {
-	t.Parallel()
-	opts, client := brokers(t, "orders", "dlq.orders")
-	put(t, client, dead(0, nil))
-	if _, err := Run(t.Context(), Options{Client: opts, Topic: "dlq.orders"}); err != nil {
-		t.Fatal(err)
-	}
-	put(t, client, dead(1, nil))
-
-	var warnings string
-	warn := func(text string) { warnings += text }
-	result, err := Discard(t.Context(), DiscardOptions{Client: opts, Topic: "dlq.orders", Warn: warn})
-	if err != nil || result.Discarded != 2 || !strings.Contains(warnings, "already replayed: 1 ") {
-		t.Errorf("got %+v, %v and the warnings %q, want 2 discards and a warning about 1", result, err, warnings)
-	}
-}
-
 func TestRedriveWarnsIfGroupsMayBeHidden(t *testing.T) {
 	t.Parallel()
 	const describe = 1 << kmsg.ACLOperationDescribe

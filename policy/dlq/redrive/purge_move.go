@@ -1,0 +1,240 @@
+package redrive
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/ackproxy/ackproxy/internal/kafka/kafkaread"
+	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/policy/dlq/letter"
+)
+
+// This file has the writes and the cuts of a purge.
+
+// placeholderGroup is the group of the note that a purge writes into each partition first.
+const placeholderGroup = "ackproxy-purge"
+
+var errPartitionChanged = errors.New("the partition has other records than before, as after an unclean leader election")
+
+// moverOptions compress, because a dead letter may fit into its topic only so. Every client library reads gzip.
+func moverOptions() []kgo.Opt {
+	return []kgo.Opt{
+		kgo.RecordPartitioner(kgo.ManualPartitioner()),
+		kgo.RecordDeliveryTimeout(kafkaread.Timeout),
+		kgo.ProducerBatchCompression(kgo.GzipCompression()),
+		kgo.ProducerBatchMaxBytes(maxBatchBytes),
+	}
+}
+
+// headersAfterMove returns the headers with which a dead letter means the same at another offset and time. They are its
+// own if it has been moved before.
+func headersAfterMove(rec *kgo.Record, dead *deadLetter) []kgo.RecordHeader {
+	standsForItself := dead.source.Topic == rec.Topic && dead.source.Offset == rec.Offset
+	if standsForItself {
+		return toKgoHeaders(letter.WithFirstOffset(dead.headers, rec.Offset, dead.Time))
+	}
+	if dead.Time.Equal(rec.Timestamp) { // otherwise a header has the time, which saves reading the headers again
+		if info, _ := letter.Read(dead.headers); info.Time.IsZero() {
+			return toKgoHeaders(letter.WithTime(dead.headers, dead.Time))
+		}
+	}
+	return rec.Headers
+}
+
+func toKgoHeaders(headers []policy.RecordHeader) []kgo.RecordHeader {
+	converted := make([]kgo.RecordHeader, len(headers))
+	for i, header := range headers {
+		converted[i] = kgo.RecordHeader(header)
+	}
+	return converted
+}
+
+// moveKeptRecords moves all notes first. So no reader, and no other purge, finds a moved dead letter without its note.
+func (p *purger) moveKeptRecords(ctx context.Context) error {
+	for _, step := range []func(context.Context, *purgePartition) error{p.writePlaceholder, p.moveNotes, p.moveOthers} {
+		for _, partition := range p.partitions {
+			if !partition.isPurged {
+				continue
+			}
+			if err := step(ctx, partition); err != nil {
+				return fmt.Errorf("%s/%d: %w", p.Topic, partition.number, err)
+			}
+		}
+	}
+	return nil
+}
+
+// writePlaceholder makes the brokers close the partition's file if that is old enough, even if there is nothing to move.
+// Every release skips the placeholder, as the note of an Accept. The cut takes it along unless a record came before it.
+func (p *purger) writePlaceholder(ctx context.Context, partition *purgePartition) error {
+	note := letter.Letter{
+		Group:   placeholderGroup,
+		Topic:   p.Topic,
+		Reason:  letter.AcceptedLater,
+		Payload: letter.Unavailable,
+		Time:    time.Now(),
+	}
+	rec := &kgo.Record{Topic: p.Topic, Partition: partition.number, Headers: toKgoHeaders(note.Headers(letter.KIP1191))}
+	if err := p.produce(ctx, []*kgo.Record{rec}); err != nil {
+		return err
+	}
+
+	partition.cutAt = partition.end
+	switch {
+	case rec.Offset == partition.end:
+		partition.cutAt++
+	case 0 <= rec.Offset && rec.Offset < partition.end:
+		return errPartitionChanged
+	}
+	return nil
+}
+
+func (p *purger) moveNotes(ctx context.Context, partition *purgePartition) error {
+	return p.moveRecords(ctx, partition, func(record *purgeRecord) bool {
+		return record.kind == kindNote && record.outcome.isKept()
+	})
+}
+
+// moveOthers also reads the last record again, whatever its outcome. If that is unchanged, so is all before it.
+func (p *purger) moveOthers(ctx context.Context, partition *purgePartition) error {
+	return p.moveRecords(ctx, partition, func(record *purgeRecord) bool {
+		isLast := record == &partition.records[len(partition.records)-1]
+		return (record.kind != kindNote && record.outcome.isKept()) || (isLast && !record.outcome.isKept())
+	})
+}
+
+// moveRecords reads some records again, checks that they are unchanged, and moves those that stay.
+func (p *purger) moveRecords(ctx context.Context, partition *purgePartition, isWanted func(*purgeRecord) bool) error {
+	wanted := map[int64]*purgeRecord{}
+	var offsets []int64
+	for i := range partition.records {
+		if record := &partition.records[i]; isWanted(record) {
+			wanted[record.offset] = record
+			offsets = append(offsets, record.offset)
+		}
+	}
+
+	cursor := newReadCommittedCursor(p.client, p.topic, partition.number, partition.start, partition.end)
+	for _, offset := range offsets {
+		if offset < cursor.Next {
+			continue
+		}
+		cursor.Next = offset
+		fetched, err := cursor.Read(ctx)
+		if err != nil {
+			return err
+		}
+
+		var copies []*kgo.Record
+		for _, rec := range fetched {
+			if record := wanted[rec.Offset]; record != nil {
+				delete(wanted, rec.Offset)
+				if copies, err = p.appendCopyIfKept(copies, record, rec); err != nil {
+					return err
+				}
+			}
+		}
+		if err := p.produce(ctx, copies); err != nil {
+			return err
+		}
+	}
+	return p.checkRecordsWereCut(ctx, partition, wanted)
+}
+
+func (p *purger) appendCopyIfKept(copies []*kgo.Record, record *purgeRecord, rec *kgo.Record) ([]*kgo.Record, error) {
+	again, dead := p.describeRecord(rec)
+	if again.recordIdentity != record.recordIdentity {
+		return nil, errPartitionChanged
+	}
+	if !record.outcome.isKept() {
+		return copies, nil
+	}
+
+	moved := &kgo.Record{Topic: p.Topic, Partition: rec.Partition, Key: rec.Key, Value: rec.Value, Headers: rec.Headers}
+	if dead != nil {
+		moved.Headers = headersAfterMove(rec, dead)
+	}
+	if at := record.lastWrittenAt(); record.outcome == keepRecentNote && at.Before(p.now) {
+		moved.Timestamp = at // or frequent purges would keep it recent for ever
+	}
+	return append(copies, moved), nil
+}
+
+// checkRecordsWereCut accepts missing records if the partition now starts after them. Then retention has deleted them,
+// or another purge, which has moved those that must stay.
+func (p *purger) checkRecordsWereCut(ctx context.Context, partition *purgePartition, missing map[int64]*purgeRecord) error {
+	if len(missing) == 0 {
+		return nil
+	}
+	starts, err := p.listOffsets(ctx, kafkaread.Start)
+	if err != nil {
+		return err
+	}
+
+	for offset := range missing {
+		if offset >= starts[partition.number] {
+			return errPartitionChanged
+		}
+	}
+	return nil
+}
+
+// produce writes one batch after the other, because the client's own limit is far above the topic's.
+func (p *purger) produce(ctx context.Context, records []*kgo.Record) error {
+	batchBytes := maxSharedBatchBytes
+	if limit, isKnown := topicBatchLimit(p.configs); isKnown {
+		batchBytes = min(batchBytes, limit)
+	}
+
+	for len(records) > 0 {
+		count := countFittingInBatch(records, batchBytes)
+		err := p.client.ProduceSync(ctx, records[:count]...).FirstErr()
+		if errors.Is(err, kerr.MessageTooLarge) {
+			return fmt.Errorf("%w (raise max.message.bytes of the topic)", err)
+		}
+		if err != nil {
+			return err
+		}
+		records = records[count:]
+	}
+	return nil
+}
+
+func (p *purger) cutPartitions(ctx context.Context) error {
+	for _, partition := range p.partitions {
+		if !partition.isPurged {
+			continue
+		}
+		if err := p.client.Retry(ctx, func() error { return p.cutPartition(ctx, partition) }); err != nil {
+			return fmt.Errorf("delete the records before %s/%d/%d: %w", p.Topic, partition.number, partition.cutAt, err)
+		}
+	}
+	return nil
+}
+
+func (p *purger) cutPartition(ctx context.Context, partition *purgePartition) error {
+	// The request names its topic without an id, so it would also cut a new topic of that name.
+	if err := p.client.Refresh(ctx, p.topic); err != nil {
+		return err
+	}
+
+	var offsets kadm.Offsets
+	offsets.AddOffset(p.Topic, partition.number, partition.cutAt, -1)
+	responses, err := kadm.NewClient(p.client.Client).DeleteRecords(ctx, offsets)
+	if err == nil {
+		err = responses.Error()
+	}
+
+	if errors.Is(err, kerr.OffsetOutOfRange) {
+		if starts, _ := p.listOffsets(ctx, kafkaread.Start); starts != nil && starts[partition.number] >= partition.cutAt {
+			return nil // another purge has cut further
+		}
+	}
+	return err
+}
