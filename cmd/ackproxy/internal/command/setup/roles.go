@@ -22,6 +22,7 @@ type scope struct {
 	auditTopic                string
 	writesHistory             bool
 	readsDeadLetters          bool
+	purges                    bool
 }
 
 // grant allows some operations on some resources of one type.
@@ -61,6 +62,9 @@ func (s scope) grantsForRole(role string) []grant {
 		allow("Read", "topic", audit, "read audit events")
 		allow("Read Write DescribeConfigs", "topic", s.topics, "search and replay records")
 		allow("Read DescribeConfigs", "topic", s.dlqTopics, "view dead letters")
+		if s.purges {
+			allow("Write Delete", "topic", s.dlqTopics, "with --purge: delete dead letters for good")
+		}
 		allow("Create Write Read DescribeConfigs", "topic", history, "record replays and discards")
 		allow("Read", "group", redrives, "commit the offsets of a redrive")
 		allow("Write", "transactional-id", redrives, "replay in transactions")
@@ -87,6 +91,7 @@ func RoleTables() string {
 		writesHistory: true,
 
 		readsDeadLetters: true,
+		purges:           true,
 	}
 
 	var page strings.Builder
