@@ -28,16 +28,15 @@ func newDiscardCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "discard",
 		Short: "Mark dead letters as needing no replay",
-		Long: `Record in the topic ackproxy-redrive.history that the matching dead letters need no replay, for
-example because you have repaired their records by hand. The command deletes nothing, and commits no
-offsets. It needs --filter or --all. Start with --dry-run, or with "dlq show" and the same filters.
-The text output names the first ten source records, as TOPIC/PARTITION/OFFSET.
+		Long: `Mark dead letters as needing no replay, for example because you have repaired their records by
+hand. Choose them with --filter or --all, and preview with --dry-run. Dead letters that are already
+replayed, discarded or accepted are left as they are.
 
-A discard applies to a source record in one group. So it also covers duplicates of the dead letter,
-and "dlq redrive" with --reread or --records. Another group's dead letter of the record is still
-replayed. To replay discarded dead letters after all, add --include discarded to "dlq redrive".
-A redrive that is already running ignores the discard.
-The history also records your user name and --note, which "dlq show" and "explain" print.
+The command deletes nothing: "dlq purge" does that. To replay discarded dead letters after all, add
+"--include discarded" to "dlq redrive".
+
+A discard applies to a record in one group. Another group's dead letter of the record stays open.
+"dlq show" and "explain" print your user name and --note.
 
 Exit codes:
   0  the matching dead letters are discarded, or none matches
@@ -54,9 +53,9 @@ Exit codes:
 	addFilterFlag(cmd, &terms)
 	cmd.Flags().StringArrayVar(&topics, "topic", nil, "dead-letter `TOPIC` to read")
 	cmd.Flags().StringVar(&o.Reread, "reread", "",
-		"filter by the keys and headers in this source `TOPIC` if dead letters lack them")
+		"if dead letters lack the key or header to filter by, look it up in this source `TOPIC`")
 	cmd.Flags().StringVar(&o.Note, "note", "", "why they need no replay: one line of `TEXT`, at most 500 bytes")
-	cmd.Flags().BoolVar(&all, "all", false, "discard all dead letters that the topic has now")
+	cmd.Flags().BoolVar(&all, "all", false, "discard all open and unconfirmed dead letters that the topic has now")
 	cmd.Flags().BoolVar(&o.DryRun, "dry-run", false, "only show what would be discarded")
 
 	cmd.RunE = func(cmd *cobra.Command, _ []string) (err error) {
@@ -139,28 +138,45 @@ func runDiscard(cmd *cobra.Command, format cli.OutputFormat, o redrive.DiscardOp
 	case result.Read > 0 && result.Unreadable == result.Read:
 		return noDeadLettersError(cmd, o.Topic)
 	case result.Unchecked > 0:
-		o.Warn(fmt.Sprintf("dead letters that lack the filter's key or header are not discarded, although they may match: %d "+
-			"(add --reread with their source topic, or choose them by partition and offset)", result.Unchecked))
-	case result.Filtered > 0 && result.Discarded+result.Duplicates == 0:
-		o.Warn("the filters match none of these dead letters")
+		n := result.Unchecked
+		o.Warn(fmt.Sprintf("%s may match too, but %s the filter's key or header (add --reread with the source topic, "+
+			"or filter by partition and offset)", english.Count(n, "dead letter"), english.OneOrMany(n, "lacks", "lack")))
+	case result.Filtered > 0 && result.Discarded+result.Duplicates+result.Replayed+result.Accepted == 0:
+		o.Warn("the filter matches no dead letter")
 	}
 	return nil
 }
 
 func printDiscardResult(out io.Writer, result redrive.DiscardResult, named []redrive.Replay) {
-	verb := "discarded"
+	verb := "Discarded"
 	if result.DryRun {
-		verb = "would be discarded"
+		verb = "Would discard"
 	}
-	fmt.Fprintf(out, "%s: %s read, %d %s\n", result.Topic, english.Count(result.Read, "record"), result.Discarded, verb)
+	fmt.Fprintf(out, "%s %s in %s.\n", verb, english.Count(result.Discarded, "dead letter"),
+		english.Named("topic", result.Topic))
 	for _, discard := range named {
-		fmt.Fprintf(out, "  %s for group %s\n",
-			formatSourceRecord(discard.Topic, discard.Partition, discard.Offset), visibleOrDash(discard.DiscardedFor))
+		fmt.Fprintf(out, "  record %s", formatSourceRecord(discard.Topic, discard.Partition, discard.Offset))
+		if discard.DiscardedFor != "" {
+			fmt.Fprintf(out, ", for %s", english.Named("group", discard.DiscardedFor))
+		}
+		fmt.Fprintln(out)
 	}
-	printCountIfPositive(out, result.Discarded-int64(len(named)), "more "+verb)
-	printCountIfPositive(out, result.Filtered, "not chosen by the filter")
-	printCountIfPositive(out, result.Duplicates, "already covered by a discard of the same record and group")
-	printCountIfPositive(out, result.Unreadable,
-		"skipped: "+english.OneOrMany(result.Unreadable, "not a dead letter", "not dead letters")+
-			", or written by a newer ackproxy")
+	if more := result.Discarded - int64(len(named)); more > 0 {
+		fmt.Fprintf(out, "  and %d more\n", more)
+	}
+
+	for _, left := range []struct {
+		count       int64
+		noun, cause string
+	}{
+		{result.Filtered, "dead letter", "not chosen by the filter"},
+		{result.Replayed, "dead letter", "already replayed"},
+		{result.Duplicates, "dead letter", "already discarded, or a duplicate of a discarded one"},
+		{result.Accepted, "dead letter", "the group accepted the record later"},
+		{result.Unreadable, "record", "not a dead letter, or written by a newer ackproxy"},
+	} {
+		if left.count > 0 {
+			fmt.Fprintf(out, "Skipped %s: %s.\n", english.Count(left.count, left.noun), left.cause)
+		}
+	}
 }

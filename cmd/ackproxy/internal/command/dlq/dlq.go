@@ -45,7 +45,7 @@ to their source topics. Lost records that have no dead letter can be replayed to
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 
-	cmd.AddCommand(newInspectCmd(), newShowCmd(), newDiscardCmd(), newRedriveCmd(), newRefusedCmd())
+	cmd.AddCommand(newInspectCmd(), newShowCmd(), newDiscardCmd(), newRedriveCmd(), newPurgeCmd(), newRefusedCmd())
 	return cmd
 }
 

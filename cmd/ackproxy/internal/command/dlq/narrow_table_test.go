@@ -34,11 +34,11 @@ func TestNarrowTableFits(t *testing.T) {
 
 func TestOneRecordIsSingular(t *testing.T) {
 	at := withLetters(t, 1)
-	for _, command := range []string{"redrive", "discard"} {
+	for command, want := range map[string]string{"redrive": ": 1 record read", "discard": "1 dead letter in"} {
 		r := clitest.InProcess(t, "dlq", command, "--bootstrap", at, "--topic", "dlq.orders", "--dry-run",
 			"--filter", "topic=orders")
-		if !strings.Contains(r.Out, ": 1 record read") {
-			t.Errorf("dlq %s: got %s%s, want \"1 record read\"", command, r.Out, r.Err)
+		if !strings.Contains(r.Out, want) {
+			t.Errorf("dlq %s: got %s%s, want %q", command, r.Out, r.Err, want)
 		}
 	}
 }

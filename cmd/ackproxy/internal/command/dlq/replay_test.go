@@ -34,8 +34,9 @@ func TestShowDiscardAndReplay(t *testing.T) {
 		`"key_base64":null,"value":"secret","value_base64":"c2VjcmV0"`)
 
 	wantOutput(t, "", "discard"+at, 2, "--all")
-	wantOutput(t, "", "discard --all --dry-run"+at, 0, "12 would be discarded", "orders/0/9 for", " 2 more would")
-	wantOutput(t, "", "discard --filter offset=3"+at, 0, " 1 discarded\n  orders/0/3 for group billing\n")
+	wantOutput(t, "", "discard --all --dry-run"+at, 0, "Would discard 12 dead letters", "orders/0/9, for", "and 2 more")
+	wantOutput(t, "", "discard --filter offset=3"+at, 0,
+		"Discarded 1 dead letter in topic \"dlq.orders\".\n  record orders/0/3, for group \"billing\"\n")
 	wantOutput(t, "", "inspect -o json"+at, 0, `"discarded":1`, `"topic=orders"`)
 	wantOutput(t, "", "redrive --limit 2"+at, 0, " 2 replayed", "stopped at --limit")
 	wantOutput(t, "", "redrive"+at, 0, " 9 replayed", "1 discarded")
@@ -127,7 +128,7 @@ func TestSkippedRecordsGiveBoundedOutput(t *testing.T) {
 func TestShowPrintsOpenDeadLettersFirst(t *testing.T) {
 	at := " --topic dlq.orders --bootstrap " + withLetters(t, 6)
 	wantOutput(t, "", "redrive --limit 3"+at, 0, " 3 replayed")
-	wantOutput(t, "", "discard --filter offset=4"+at, 0, " 1 discarded")
+	wantOutput(t, "", "discard --filter offset=4"+at, 0, "Discarded 1 dead letter")
 
 	offsetPattern := regexp.MustCompile(`(?m)(?:^orders/0/|"source_offset":)(\d)`)
 	for flags, want := range map[string]string{

@@ -128,7 +128,8 @@ func printSkipped(out io.Writer, r redrive.Result) {
 func printRetryCommands(cmd *cobra.Command, r redrive.Result) {
 	args := cli.GivenFlags(cmd,
 		"topic", "records", "to", "filter", "include", "afresh", "group", "max-hops", "rate", "batch-records", "limit")
-	for _, name := range []string{"overwrite", "ignore-timestamps", "ignore-groups", "dry-run"} {
+	args = append(args, givenIgnoreGroups(cmd)...)
+	for _, name := range []string{"overwrite", "ignore-timestamps", "dry-run"} {
 		if isSet, _ := cmd.Flags().GetBool(name); isSet {
 			args = append(args, "--"+name)
 		}
