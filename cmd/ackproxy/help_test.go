@@ -53,6 +53,8 @@ func TestGuessesGetAPointer(t *testing.T) {
 		"rules list":                `"ackproxy status"`,
 		"dlq replay --topic orders": `"ackproxy dlq redrive"`,
 		"dlq list -c a.yaml":        `"ackproxy dlq inspect"`,
+		"dlq delete":                `"ackproxy dlq purge"`,
+		"dlq skip":                  `"ackproxy dlq discard"`,
 		"unpause payouts":           `"ackproxy resume"`,
 		"logs -f":                   `"ackproxy tail"`,
 		"chaos stop":                `"ackproxy chaos off"`,
