@@ -338,3 +338,23 @@ func TestPurgeSaysWhenToRewrite(t *testing.T) {
 		r.wantStates("billing/0=open")
 	}
 }
+
+func TestOpenCounterFollowsAPurge(t *testing.T) {
+	r := newOpenRig(t)
+	purge := &purgeRig{t: t, cluster: r.cluster, opts: r.opts, client: r.client}
+	for offset := range 6 {
+		purge.put(r.letter("billing", offset, letter.Full))
+	}
+	purge.discard("offset.in=0,1")
+
+	wantOpen := func(when string) {
+		if got := r.counted()["billing"]; got != 4 {
+			t.Errorf("%s: got %d open, want 4", when, got)
+		}
+	}
+	wantOpen("before")
+	purge.killPurgeBeforeCut(0)
+	wantOpen("after a kill")
+	purge.purge()
+	wantOpen("after the purge")
+}
