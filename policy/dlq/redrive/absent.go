@@ -9,8 +9,6 @@ import (
 	"math"
 	"slices"
 
-	"github.com/twmb/franz-go/pkg/kgo"
-
 	"github.com/ackproxy/ackproxy/internal/util/ranges"
 	"github.com/ackproxy/ackproxy/policy/dlq/internal/history"
 )
@@ -93,7 +91,7 @@ func (r *sourceReplayer) reportAbsentRanges() {
 // saveAbsentRangesToHistory writes absent offsets to the history. A scheduled run then fails only once for an expired
 // record, and a report stops asking for the replay of a marker.
 func (r *sourceReplayer) saveAbsentRangesToHistory(ctx context.Context) error {
-	var entries []*kgo.Record
+	var entries []history.Entry
 	for key, skipped := range r.absent {
 		var kind history.Kind
 		switch {
@@ -114,7 +112,7 @@ func (r *sourceReplayer) saveAbsentRangesToHistory(ctx context.Context) error {
 				Offset:    offsets.First,
 				Value:     offsets.Size(),
 			}
-			entries = append(entries, entry.Record())
+			entries = append(entries, entry)
 		}
 	}
 

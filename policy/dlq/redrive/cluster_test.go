@@ -1,13 +1,10 @@
 package redrive
 
 import (
-	"context"
 	"encoding/binary"
 	"errors"
-	"fmt"
 	"io"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -29,31 +26,30 @@ func putLetters(t *testing.T, cl *kgo.Client, n int) {
 	put(t, cl, letters...)
 }
 
-// largestWritten notes the largest batch that a client has written to orders.
-type largestWritten struct{ records atomic.Int64 }
-
-func (l *largestWritten) OnProduceBatchWritten(_ kgo.BrokerMetadata, topic string, _ int32, m kgo.ProduceBatchMetrics) {
-	if topic == "orders" {
-		l.records.Store(max(l.records.Load(), int64(m.NumRecords)))
-	}
-}
-
 func TestBatchRecords(t *testing.T) {
 	t.Parallel()
-	for asked, want := range map[int]int64{0: 1, 7: 7} {
-		opts, cl := brokers(t, "orders", "dlq.orders")
+	for asked, want := range map[int]int32{0: 1, 7: 7} {
+		cluster, opts, cl := broker(t, "orders", "dlq.orders")
 		putLetters(t, cl, 300)
-		var largest largestWritten
-		if _, err := Run(t.Context(), Options{
-			Client:       append(opts, kgo.WithHooks(&largest)),
-			Topic:        "dlq.orders",
-			BatchRecords: asked,
-		}); err != nil {
+		orders := cluster.TopicInfo("orders").TopicID
+		var largest atomic.Int32
+		cluster.ControlKey(kmsg.Produce.Int16(), func(request kmsg.Request) (kmsg.Response, error, bool) {
+			cluster.KeepControl()
+			topic := request.(*kmsg.ProduceRequest).Topics[0]
+			for _, partition := range topic.Partitions {
+				var batch kmsg.RecordBatch
+				if batch.ReadFrom(partition.Records) == nil && topic.TopicID == orders {
+					largest.Store(max(largest.Load(), batch.NumRecords))
+				}
+			}
+			return nil, nil, false
+		})
+		if _, err := Run(t.Context(), Options{Client: opts, Topic: "dlq.orders", BatchRecords: asked}); err != nil {
 			t.Fatal(err)
 		}
 
 		once(t, all(t, opts, "orders"), 300)
-		if got := largest.records.Load(); got != want {
+		if got := largest.Load(); got != want {
 			t.Errorf("BatchRecords %d: the largest batch has %d records, want %d", asked, got, want)
 		}
 	}
@@ -67,7 +63,7 @@ func TestCoordinatorComesLate(t *testing.T) {
 	cluster.ControlKey(int16(kmsg.FindCoordinator), func(q kmsg.Request) (kmsg.Response, error, bool) {
 		cluster.KeepControl()
 		request := q.(*kmsg.FindCoordinatorRequest)
-		if request.CoordinatorType != 0 || refusals == 6 {
+		if refusals == 6 {
 			return nil, nil, false
 		}
 
@@ -210,27 +206,6 @@ func TestLettersOfOtherWriters(t *testing.T) {
 			t.Errorf("%s: got partition %d and headers %v, want 2 and the original header, id and hops",
 				name, back.Partition, names)
 		}
-	}
-}
-
-func TestInterruptedWhileTheCommitHasNoAnswer(t *testing.T) {
-	t.Parallel()
-	cluster, opts, cl := broker(t, "dlq.orders", "orders")
-	put(t, cl, dead(0, nil))
-	ctx, interrupt := context.WithCancel(t.Context())
-	defer interrupt()
-
-	cluster.ControlKey(int16(kmsg.EndTxn), func(q kmsg.Request) (kmsg.Response, error, bool) {
-		cluster.KeepControl()
-		interrupt()
-		answer := q.ResponseKind().(*kmsg.EndTxnResponse)
-		answer.ErrorCode = kerr.CoordinatorNotAvailable.Code
-		return answer, nil, true
-	})
-
-	if r, err := Run(ctx, Options{Client: opts, Topic: "dlq.orders"}); r.Done ||
-		!strings.Contains(fmt.Sprint(err), "may have been replayed") {
-		t.Errorf("Run: got %+v, %v; want an error that records may have been replayed", r, err)
 	}
 }
 

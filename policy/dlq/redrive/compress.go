@@ -1,15 +1,15 @@
 package redrive
 
 import (
-	"bytes"
 	"cmp"
 	"context"
-	"sync/atomic"
+	"errors"
+	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/ackproxy/ackproxy/policy/dlq/internal/copies"
 	"github.com/ackproxy/ackproxy/policy/dlq/internal/requestsize"
 )
 
@@ -17,41 +17,29 @@ import (
 // otherwise: with gzip, which every client library reads, and with zstd as the last resort.
 
 const (
-	batchHeaderBytes = 61
-	defaultMaxBytes  = 1<<20 + 12 // the brokers' default for max.message.bytes
+	defaultMaxBytes = 1<<20 + 12 // the brokers' default for max.message.bytes
+	// maxBatchBytes is the largest request that brokers accept by default (socket.request.max.bytes), because dead
+	// letters may be as large as their topic allows.
+	maxBatchBytes = 100 << 20
 )
 
-var (
-	gzipCompressor, _ = kgo.DefaultCompressor(kgo.GzipCompression()) // fails only for an unknown codec
-	zstdCompressor, _ = kgo.DefaultCompressor(kgo.ZstdCompression())
-)
-
-func compress(
-	codec kgo.CompressionCodecType,
-	dst *bytes.Buffer,
-	src []byte,
-	flags ...kgo.CompressFlag,
-) ([]byte, kgo.CompressionCodecType) {
-	switch codec {
-	case kgo.CodecGzip:
-		return gzipCompressor.Compress(dst, src, flags...)
-	case kgo.CodecZstd:
-		return zstdCompressor.Compress(dst, src, flags...)
+// chooseCodecOrRefuse returns the codec with which the target takes the record of a candidate, or why it does not take
+// it. To learn that by trying would end an intent.
+func (r *redriver) chooseCodecOrRefuse(
+	ctx context.Context,
+	t *targetTopic,
+	c *candidate,
+	record *kgo.Record,
+) (kgo.CompressionCodecType, error) {
+	switch {
+	case t.compacted && record.Key == nil:
+		return kgo.CodecNone, fmt.Errorf("a compacted topic needs a key: %w", kerr.InvalidRecord)
+	case c.refusal == nil:
+		return r.chooseCodecThatFits(ctx, t, record, c.copy.Codec)
+	case errors.Is(c.refusal, kerr.MessageTooLarge), errors.Is(c.refusal, kerr.RecordListTooLarge):
+		return r.chooseCodecThatFits(ctx, t, record, c.copy.Codec+1)
 	}
-	return src, kgo.CodecNone
-}
-
-// switchableCompressor changes the codec between batches, because a transaction has only one client. The zero value
-// does not compress.
-type switchableCompressor struct{ codec atomic.Int32 }
-
-// Compress implements kgo.Compressor.
-func (c *switchableCompressor) Compress(
-	dst *bytes.Buffer,
-	src []byte,
-	flags ...kgo.CompressFlag,
-) ([]byte, kgo.CompressionCodecType) {
-	return compress(kgo.CompressionCodecType(c.codec.Load()), dst, src, flags...)
+	return kgo.CodecNone, c.refusal
 }
 
 // chooseCodecThatFits returns the first codec, from minCodec on, with which a record fits into the topic and into a
@@ -63,19 +51,17 @@ func (r *redriver) chooseCodecThatFits(
 	minCodec kgo.CompressionCodecType,
 ) (kgo.CompressionCodecType, error) {
 	limit := cmp.Or(t.maxBytes, defaultMaxBytes)
-	if minCodec == kgo.CodecNone && maxEncodedSize(record) <= min(limit, defaultMaxBytes) {
+	if minCodec == kgo.CodecNone && copies.MaxEncodedSize(record) <= min(limit, defaultMaxBytes) {
 		return kgo.CodecNone, nil
 	}
 
-	encoded := encodeRecord(record)
 	var refusal error = kerr.MessageTooLarge
 	for _, codec := range []kgo.CompressionCodecType{kgo.CodecNone, kgo.CodecGzip, kgo.CodecZstd} {
 		if codec < minCodec {
 			continue
 		}
 
-		compressed, _ := compress(codec, new(bytes.Buffer), encoded)
-		size := batchHeaderBytes + min(len(compressed), len(encoded))
+		size := copies.Copy{Record: record, Codec: codec}.BatchBytes()
 		if size > limit && (t.maxBytes > 0 || codec == kgo.CodecNone) { // without the limit, only the broker can tell
 			continue
 		}
@@ -88,37 +74,4 @@ func (r *redriver) chooseCodecThatFits(
 	}
 
 	return kgo.CodecNone, refusal
-}
-
-// encodeRecord returns the bytes of a record that is alone in its batch.
-func encodeRecord(r *kgo.Record) []byte {
-	record := kmsg.Record{Key: r.Key, Value: r.Value}
-	for _, h := range r.Headers {
-		record.Headers = append(record.Headers, kmsg.Header{Key: h.Key, Value: h.Value})
-	}
-	encoded := record.AppendTo(make([]byte, 0, maxEncodedSize(r)))
-	record.Length = int32(len(encoded) - 1) // without the length itself, whose 0 took one byte
-	return record.AppendTo(encoded[:0])
-}
-
-// produceRecords produces the records of a selection in their order. Each compressed one is produced by itself.
-func (r *redriver) produceRecords(ctx context.Context, client *kgo.Client, sel *replayBatch) error {
-	defer r.compressor.codec.Store(int32(kgo.CodecNone))
-	for first := 0; first < len(sel.records); {
-		codec := sel.codecs[first]
-		end := first + 1
-		for codec == kgo.CodecNone && end < len(sel.records) && sel.codecs[end] == kgo.CodecNone {
-			end++
-		}
-
-		r.compressor.codec.Store(int32(codec))
-		for _, round := range splitIntoProduceRounds(sel.records[first:end], r.BatchRecords, r.batchBytes) {
-			if err := client.ProduceSync(ctx, round...).FirstErr(); err != nil {
-				return err
-			}
-		}
-		first = end
-	}
-
-	return nil
 }

@@ -104,8 +104,7 @@ type discarder struct {
 }
 
 func (d *discarder) discardAll(ctx context.Context) (err error) {
-	d.client, err = kafkaread.NewClient(d.Client,
-		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.RecordDeliveryTimeout(kafkaread.Timeout))
+	d.client, err = kafkaread.NewClient(d.Client, historyProducerOptions()...)
 	if err != nil {
 		return err
 	}

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"hash/crc32"
 	"hash/maphash"
+	"slices"
 	"strings"
 
 	"github.com/ackproxy/ackproxy/policy/dlq/internal/history"
@@ -22,6 +23,8 @@ type recordIndex struct {
 
 // indexKey is a hash of 96 bits, and the number of the record among those at the same position.
 type indexKey [4]uint32
+
+func (k indexKey) compare(other indexKey) int { return slices.Compare(k[:], other[:]) }
 
 // recordState is what a run knows about a source record.
 type recordState struct {

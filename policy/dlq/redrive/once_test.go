@@ -113,7 +113,7 @@ func TestHistorySpansFlags(t *testing.T) {
 
 	returns(t, 1, Options{Client: opts}, "group=billing") // what was skipped
 	returns(t, 3, Options{Client: opts, Afresh: "again"})
-	returns(t, 1, Options{Client: opts, To: "retry"}, "offset=1")
+	returns(t, 1, Options{Client: opts, To: "retry"}, "offset=1", "state=replayed")
 	put(t, cl, dead(5, nil))
 
 	inspector, err := NewInspector(t.Context(), opts, func(text string) { t.Error(text) })
@@ -232,38 +232,6 @@ func TestAcceptedLateIsReturnedAndCounted(t *testing.T) {
 	}
 }
 
-// An earlier release has read two dead letters. It returned 0, and skipped 3.
-func TestLegacyPosition(t *testing.T) {
-	t.Parallel()
-	opts, cl := brokers(t, "orders", "dlq.orders")
-	info, _, _ := parseDeadLetterHeaders(dead(0, nil))
-	put(t, cl, dead(0, nil), dead(3, nil), dead(0, nil), dead(6, nil), &kgo.Record{Topic: "orders",
-		Key: []byte("k"), Value: []byte("0"),
-		Headers: []kgo.RecordHeader{
-			{Key: letter.HeaderID, Value: []byte(info.ID)},
-			{Key: letter.HeaderHops, Value: []byte("1")},
-		}})
-
-	const group = "ackproxy-redrive.dlq.orders"
-	admin := kadm.NewClient(cl)
-	if err := admin.CommitAllOffsets(t.Context(), group, kadm.Offsets{
-		"dlq.orders": {0: {Topic: "dlq.orders", At: 2, LeaderEpoch: -1}},
-	}); err != nil {
-		t.Fatal(err)
-	}
-
-	returns(t, 0, Options{Client: opts}, "offset=0")
-	if _, err := admin.DeleteGroup(t.Context(), group); err != nil {
-		t.Fatal(err)
-	}
-
-	returns(t, 1, Options{Client: opts})
-	returns(t, 1, Options{Client: opts}, "topic=orders")
-	if got := values(all(t, opts, "orders")); got != "0 6 3" {
-		t.Errorf("replayed values: got %q, want 0 6 3", got)
-	}
-}
-
 func TestNewerFormats(t *testing.T) {
 	t.Parallel()
 	opts, cl := brokers(t, "orders", "dlq.orders")
@@ -273,16 +241,6 @@ func TestNewerFormats(t *testing.T) {
 
 	if r := returns(t, 0, Options{Client: opts}); r.Skipped.Newer != 1 {
 		t.Errorf("newer dead letter: got %+v, want it skipped as newer", r)
-	}
-
-	position := kadm.Offsets{"dlq.orders": {0: {Topic: "dlq.orders", LeaderEpoch: -1, Metadata: positionPrefix + "3"}}}
-	group := deriveGroupName(Options{Topic: "dlq.orders", Afresh: "g"})
-	if err := kadm.NewClient(cl).CommitAllOffsets(t.Context(), group, position); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := Run(t.Context(), Options{Client: opts, Topic: "dlq.orders", Afresh: "g"}); err == nil ||
-		!strings.Contains(err.Error(), "newer ackproxy") {
-		t.Errorf("newer position: got %v, want an error about a newer ackproxy", err)
 	}
 
 	put(t, cl, dead(1, nil), &kgo.Record{Topic: HistoryTopic, Key: []byte("v2 x"), Value: []byte("1")})

@@ -41,10 +41,12 @@ type OpenCounter struct {
 	history *historyLog // nil: it must be read from its start
 
 	partitions map[dlqPartition]*followedPartition
-	starts     []int64 // by the number of a followedPartition: the first offset that retention has left
+	starts     []int64        // by the number of a followedPartition: the first offset that retention has left
+	places     []dlqPartition // by the same number
 	open       map[groupPartition]*openLetters
 	isHidden   map[string]bool // by expected topic: whether the user may not see it
 
+	oldPositionsAt time.Time // when their groups were last read
 	isHiddenSince  time.Time // when isHidden was last emptied
 	lettersRead    int       // by the current Count
 	hasNewEvidence bool      // a record since the last count may change the state of earlier dead letters
@@ -131,7 +133,10 @@ func (c *OpenCounter) Count(ctx context.Context, expected []string) (OpenCounts,
 
 	// after the dead letters, so that none is called open whose entry exists
 	err = runUntilIdle(ctx, c.IdleTimeout, func(ctx context.Context, onProgress func()) error {
-		return c.readNewHistory(ctx, topics[history.Topic].ID, onProgress)
+		if err := c.readNewHistory(ctx, topics[history.Topic].ID, onProgress); err != nil {
+			return err
+		}
+		return c.applyOldPositions(ctx)
 	})
 	if err != nil {
 		return OpenCounts{}, err
@@ -305,6 +310,7 @@ func (c *OpenCounter) followPartition(key dlqPartition, start, end int64) {
 	if c.partitions[key] == nil {
 		c.partitions[key] = &followedPartition{number: int32(len(c.starts))}
 		c.starts = append(c.starts, start)
+		c.places = append(c.places, key)
 	}
 
 	followed := c.partitions[key]
@@ -432,7 +438,7 @@ func (c *OpenCounter) readNewHistory(ctx context.Context, topicID kadm.TopicID, 
 	}()
 	return c.history.readUntilOffset(ctx, ends[0], otherCommitTimeout, func(entry *history.Entry) {
 		onProgress()
-		if entry.Kind != history.Copies && c.catalog.keeps(entry) {
+		if entry.Kind == history.Position || (entry.Kind != history.Copies && c.catalog.keeps(entry)) {
 			entry.User = ""
 			entry.Note = ""
 			c.catalog.addHistoryEntry(entry)

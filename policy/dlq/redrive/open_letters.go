@@ -50,7 +50,7 @@ func (o *openLetters) recount(c *catalog, isDeleted func(*openLetter) bool) {
 	for n, l := range letters {
 		if dead := c.judge(l.failure); !isDeleted(&l) && !dead.isClosed() {
 			o.letters = append(o.letters, l)
-			if dead.unconfirmed {
+			if dead.state() == stateUnconfirmed {
 				unconfirmed = append(unconfirmed, dead)
 			} else {
 				o.open.add(&dead, counted)
@@ -76,7 +76,7 @@ func (c *recordCount) add(dead *deadLetter, counted *recordIndex) {
 	if isNew {
 		c.records++
 	}
-	if isNew || !dead.unconfirmed {
+	if isNew || dead.state() == stateOpen {
 		c.oldest = earlier(c.oldest, dead.Time)
 	}
 }

@@ -255,8 +255,9 @@ func TestEachCopyIsFound(t *testing.T) {
 	put(t, r.client, letters[500:]...)
 	_, err = Run(t.Context(), Options{Client: r.opts, Topic: "dlq.orders", To: "narrow", Filter: r.filter("state=open")})
 	r.check(err)
-	if entries := len(all(t, r.opts, HistoryTopic)); entries > 1700 {
-		t.Errorf("got %d entries for 1,500 replays, want few for their copies", entries)
+	isOtherKind := func(entry *kgo.Record) bool { return !strings.HasPrefix(string(entry.Key), "v1 copies ") }
+	if entries := len(slices.DeleteFunc(all(t, r.opts, HistoryTopic), isOtherKind)); entries > 200 {
+		t.Errorf("got %d entries for the copies of 1,500 replays, want few", entries)
 	}
 
 	values := map[string]string{}

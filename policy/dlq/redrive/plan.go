@@ -13,27 +13,52 @@ import (
 	"github.com/ackproxy/ackproxy/policy/dlq/internal/history"
 )
 
-// planReplay finds out which source records the dead letters stand for, and which of them were replayed. It reads the
-// history twice, so that memory depends on the dead letters to read, and not on all that were ever replayed.
-func (r *redriver) planReplay(ctx context.Context, spans partitionSpans) error {
-	if err := r.loadCatalog(ctx, spans); err != nil {
-		return err
-	}
-	if err := r.adoptLegacyPositions(ctx, spans); err != nil {
-		return err
-	}
-	if err := r.indexDeadLetters(ctx, spans); err != nil || len(r.index.states) == 0 {
-		return err
+// planReplay finds out which source records the dead letters stand for, and which of them to replay. It returns the part
+// of the topic that has them.
+func (r *redriver) planReplay(ctx context.Context, all partitionSpans) (partitionSpans, error) {
+	if err := r.openHistory(ctx); err != nil {
+		return nil, err
 	}
 
-	r.history.nextOffset = 0
-	if err := r.history.readToEnd(ctx, !r.DryRun, r.applyHistoryEntry); err != nil {
-		return err
+	spans := all.clone()
+	if !r.wantsClosedLetters() {
+		if err := r.skipClosedPrefixes(ctx, spans); err != nil || spans.isFullyRead() {
+			return spans, err
+		}
 	}
-	if err := r.markLegacyReplays(ctx); err != nil {
-		return err
+	if err := r.loadCatalog(ctx, spans); err != nil {
+		return nil, err
 	}
-	return r.watchCompactedKeys(ctx, spans)
+	if err := r.indexDeadLetters(ctx, spans); err != nil {
+		return nil, err
+	}
+
+	// A closed dead letter may be the fullest one of an open record.
+	if spans.skipsPartOf(all) && r.selectsIncompleteLetter() {
+		spans = all
+		r.catalog = nil
+		r.index = newRecordIndex()
+		r.selectedRecords = r.result.Redriven
+		if err := r.loadCatalog(ctx, spans); err != nil {
+			return nil, err
+		}
+		if err := r.indexDeadLetters(ctx, spans); err != nil {
+			return nil, err
+		}
+	}
+
+	if r.wantsClosedLetters() { // the index has to know which of them have reached this target
+		if err := r.history.readFromStart(ctx, !r.DryRun, r.applyHistoryEntry); err != nil {
+			return nil, err
+		}
+	}
+	return spans, r.watchCompactedKeys(ctx, spans)
+}
+
+func (r *redriver) selectsIncompleteLetter() bool {
+	return slices.ContainsFunc(r.letters, func(l indexedLetter) bool {
+		return l.isSelected && r.index.states[l.key].payloadRank < rankComplete
+	})
 }
 
 // loadCatalog reads the topics, and what the history says about single dead letters. It does so once in a run.
@@ -48,12 +73,7 @@ func (r *redriver) loadCatalog(ctx context.Context, deadLetters partitionSpans) 
 	if err := r.openHistory(ctx); err != nil {
 		return err
 	}
-	if r.Filter.NeedsHistory() {
-		if r.historyDenied && !r.history.readable {
-			return historyRequiredError("--filter state", kerr.TopicAuthorizationFailed)
-		}
-		r.catalog.trackReplays()
-	}
+	r.catalog.trackReplays()
 
 	if deadLetters == nil && r.Topic != "" {
 		if deadLetters, err = listSpans(ctx, r.client, r.Topic, nil); err != nil {
@@ -63,55 +83,62 @@ func (r *redriver) loadCatalog(ctx context.Context, deadLetters partitionSpans) 
 	if err := r.catalog.keepSourceTopicsOf(ctx, r.history, deadLetters); err != nil {
 		return err
 	}
+	r.catalog.keepSourceTopic(r.To, "") // for the copies of other runs
 	r.catalog.keepSourceTopic(r.Reread, "")
 	for i := range r.Records {
 		r.catalog.keepSourceTopic(r.Records[i].Topic, r.Records[i].TopicID)
 	}
 
-	return r.history.readToEnd(ctx, !r.DryRun, func(entry *history.Entry) {
-		r.catalog.addHistoryEntry(entry)
-		r.addLegacyPosition(entry)
-	})
+	if err := r.history.readFromStart(ctx, !r.DryRun, r.catalog.addHistoryEntry); err != nil || r.Topic == "" {
+		return err
+	}
+	unsaved, err := r.catalog.loadOldPositions(ctx, r.client, r.Topic)
+	if err != nil {
+		return err
+	}
+	return r.saveHistoryEntries(ctx, unsaved)
 }
 
+// openHistory does so once in a run.
 func (r *redriver) openHistory(ctx context.Context) error {
+	if r.history != nil {
+		return nil
+	}
 	createFor := cmp.Or(r.Topic, r.Reread)
 	if r.DryRun {
 		createFor = ""
 	}
 
 	h, denied, err := openHistory(ctx, r.client, createFor, r.warnOnce)
-	r.history = h
-	if err != nil {
+	switch {
+	case err != nil:
 		return err
-	}
-	if h.readable && !h.writable {
-		denied = kerr.TopicAuthorizationFailed
-	}
-
-	if denied != nil && r.Reread != "" {
-		if r.DryRun && h.readable {
-			r.warnOnce("without --dry-run, the command needs Write on the topic " + history.Topic)
-			return nil
-		}
-		return historyRequiredError("--reread", denied)
+	case denied != nil:
+		return historyRequiredError("a redrive", denied)
+	case h.readable && !h.writable && !r.DryRun:
+		return historyRequiredError("a redrive", kerr.TopicAuthorizationFailed)
+	case h.readable && !h.writable:
+		r.warnOnce("without --dry-run, the command needs Write on the topic " + history.Topic)
 	}
 
-	r.historyDenied = denied != nil
-	if r.historyDenied {
-		r.warnOnce(fmt.Sprintf("only the committed offsets record what was replayed, so a run with another filter or other flags, or after these offsets have expired, "+
-			"replays records again: allow Read, Write and Create on the topic %s (%v)", history.Topic, denied))
-		if !h.readable {
-			r.warnOnce("discarded dead letters are replayed too, because the history cannot be read")
-		}
-		return nil
-	}
-
+	r.history = h
 	h.loadConfigs(ctx)
 	if cleanup := h.configs["cleanup.policy"]; cleanup != "" && !strings.Contains(cleanup, "compact") {
 		r.warnOnce("the topic " + history.Topic +
 			" forgets what was replayed when its retention ends: set cleanup.policy=compact")
 	}
+	return nil
+}
+
+// saveHistoryEntries writes entries that need no decision between runs, unless this is a dry run.
+func (r *redriver) saveHistoryEntries(ctx context.Context, entries []history.Entry) error {
+	if len(entries) == 0 || r.DryRun {
+		return nil
+	}
+	if err := r.history.produceEntries(ctx, r.client.Client, toRecords(entries)); err != nil {
+		return fmt.Errorf("write to %s: %w", history.Topic, err)
+	}
+	r.history.applyOwnEntries(entries, r.applyHistoryEntry)
 	return nil
 }
 
@@ -139,12 +166,13 @@ func (r *redriver) watchCompactedKeys(ctx context.Context, spans partitionSpans)
 	}, r.Scanning)
 }
 
-// applyHistoryEntry updates the catalog or the index. A run with its own group counts only what that group has
+// applyHistoryEntry updates the catalog and the index. With Options.Afresh, the index counts only what that series has
 // replayed.
 func (r *redriver) applyHistoryEntry(entry *history.Entry) {
-	if entry.Kind != history.Replayed {
+	if r.catalog != nil {
 		r.catalog.addHistoryEntry(entry)
-	} else if r.scope == "" || entry.Group == r.scope {
+	}
+	if entry.Kind == history.Replayed && (r.scope == "" || entry.Group == r.scope) {
 		r.index.setFlagsIfPresent(entry, flagReplayed)
 	}
 }

@@ -3,6 +3,7 @@ package redrive
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -11,63 +12,88 @@ import (
 	"github.com/ackproxy/ackproxy/policy/dlq/letter"
 )
 
-// indexedLetter is a dead letter that the run may replay, unless a later record of its topic says otherwise.
+// indexedLetter is a dead letter that is not closed, or that the run may replay all the same.
 type indexedLetter struct {
 	failure
-	key      indexKey
-	groupBit uint16
-	matches  bool // the filter, apart from the state
+	key       indexKey
+	place     logPlace // in the dead-letter topic
+	partition int32    // of the dead-letter topic
+	groupBit  uint16
+
+	matches      bool // the filter, apart from the state
+	isSelected   bool
+	isUnreadable bool // it has a later version of the format, and nothing else is set but its place
 }
 
 // indexDeadLetters reads the dead letters once ahead of the run, because the fullest one of a record may come last, and
 // so may what decides its state.
 func (r *redriver) indexDeadLetters(ctx context.Context, spans partitionSpans) error {
 	onLetter, onState := r.Filter.splitByState()
-	var indexed []indexedLetter
-	err := spans.clone().forEachRemainingRecord(ctx, r.client, func(rec *kgo.Record) error {
-		dead := r.catalog.parseDeadLetter(rec, r.To)
-		if dead == nil || dead.Version > letter.Version {
-			return nil
-		}
-
-		r.catalog.learn(dead)
-		if !dead.isNote() && onLetter.willMatchWhenOlder(dead, r.now) {
-			spans.endSpanBefore(rec)
-		}
-		if dead.isNote() || rec.Offset >= spans[topicPartition{topic: rec.Topic, partition: rec.Partition}].end {
-			return nil
-		}
-		if r.scope != "" && dead.Group == r.scope { // the brokers may not list that group
-			return r.groupNameInUseError()
-		}
-
-		key, state, _ := r.index.lookupState(&dead.source)
-		state.payloadRank = max(state.payloadRank, dead.payloadRank)
-		r.index.states[key] = state
-
-		groupBit := r.failedGroups.assignGroupBit(dead)
-		if r.needsReplay(dead) {
-			matches := onLetter.matchesDeadLetter(dead, r.now)
-			indexed = append(indexed, indexedLetter{failure: dead.failure(), key: key, groupBit: groupBit, matches: matches})
-		}
-		return nil
+	r.letters = nil
+	r.closed.lastEpochs = map[int32]int32{}
+	read := spans.clone()
+	err := read.forEachRemainingRecord(ctx, r.client, func(rec *kgo.Record) error {
+		return r.indexRecord(rec, onLetter)
 	}, r.Scanning)
 	if err != nil {
 		return err
 	}
+	if read.hasLostRecords() {
+		return errLettersMoved
+	}
 
-	if err := r.learnLimits(ctx, spans, indexed); err != nil {
+	if err := r.learnLimits(ctx, spans); err != nil {
 		return err
 	}
-	for _, l := range indexed {
-		if err := r.selectInIndex(ctx, l, onState); err != nil {
+	for i := range r.letters {
+		if err := r.selectInIndex(ctx, &r.letters[i], onState); err != nil {
 			return err
 		}
+	}
+	slices.SortFunc(r.letters, func(a, b indexedLetter) int { return a.key.compare(b.key) })
+	return nil
+}
+
+func (r *redriver) indexRecord(rec *kgo.Record, onLetter Filter) error {
+	r.closed.lastEpochs[rec.Partition] = rec.LeaderEpoch
+	dead := r.catalog.parseDeadLetter(rec, r.To)
+	if dead == nil {
+		return nil
+	}
+
+	l := indexedLetter{partition: rec.Partition, place: logPlace{offset: rec.Offset, leaderEpoch: rec.LeaderEpoch}}
+	if dead.Version > letter.Version {
+		l.isUnreadable = true
+		r.letters = append(r.letters, l)
+		return nil
+	}
+
+	r.catalog.learn(dead)
+	if dead.isNote() {
+		return nil
+	}
+	if r.scope != "" && dead.Group == r.scope { // the brokers may not list that group
+		return r.groupNameInUseError()
+	}
+
+	key, state, _ := r.index.lookupState(&dead.source)
+	state.payloadRank = max(state.payloadRank, dead.payloadRank)
+	r.index.states[key] = state
+
+	l.groupBit = r.failedGroups.assignGroupBit(dead)
+	if r.needsReplay(dead) {
+		l.failure = dead.failure()
+		l.key = key
+		l.matches = onLetter.matchesDeadLetter(dead, r.now)
+		r.letters = append(r.letters, l)
 	}
 	return nil
 }
 
-func (r *redriver) selectInIndex(ctx context.Context, l indexedLetter, onState Filter) error {
+func (r *redriver) selectInIndex(ctx context.Context, l *indexedLetter, onState Filter) error {
+	if l.isUnreadable {
+		return nil
+	}
 	dead := r.catalog.judge(l.failure)
 	if !r.needsReplay(&dead) {
 		return nil
@@ -75,14 +101,17 @@ func (r *redriver) selectInIndex(ctx context.Context, l indexedLetter, onState F
 
 	state := r.index.states[l.key]
 	state.groupBits |= l.groupBit
-	isSelected := l.matches && r.excludedCause(&dead) == "" && onState.matchesDeadLetter(&dead, r.now)
-	if isSelected {
+	l.isSelected = l.matches && r.excludedCause(&dead) == "" && onState.matchesDeadLetter(&dead, r.now)
+	if l.isSelected && state.flags&flagSelected == 0 {
+		r.selectedRecords++
+	}
+	if l.isSelected {
 		state.flags |= flagSelected
 		state.selectedGroupBits |= l.groupBit
 	}
 	r.index.states[l.key] = state
 
-	if !isSelected {
+	if !l.isSelected {
 		return nil
 	}
 	if limits := &r.catalog.limits; limits.needsHigherCounts(&dead) && limits.lastFailure(&dead).count != certainCount {
@@ -96,13 +125,13 @@ func (r *redriver) selectInIndex(ctx context.Context, l indexedLetter, onState F
 
 // learnLimits reads the limits of the groups. Where that is not allowed, it reads the dead letters before the spans that
 // may show a higher delivery count.
-func (r *redriver) learnLimits(ctx context.Context, spans partitionSpans, indexed []indexedLetter) error {
+func (r *redriver) learnLimits(ctx context.Context, spans partitionSpans) error {
 	if _, err := r.catalog.limits.readFromBrokers(ctx, r.client.Client); err != nil {
 		return err
 	}
 
 	var since time.Time
-	for _, l := range indexed {
+	for _, l := range r.letters {
 		if !l.limitUnknown {
 			continue
 		}

@@ -80,7 +80,7 @@ func (r *redriver) loadReaders(ctx context.Context) error {
 // isLeftOverFromTool reports whether a group belongs to a redrive, or to a console consumer that has ended.
 func (r *redriver) isLeftOverFromTool(group string) bool {
 	isConsole := group == "console-share-consumer" || strings.HasPrefix(group, "console-consumer-")
-	return strings.HasPrefix(group, groupPrefix) || (isConsole && r.groups[group].State == "Empty")
+	return strings.HasPrefix(group, transactionalIDPrefix) || (isConsole && r.groups[group].State == "Empty")
 }
 
 // findRepeatingGroups returns the groups that would get the record of a dead letter a second time, although it has not
@@ -138,18 +138,13 @@ func (r *redriver) findUnsubscribedGroups(dead *deadLetter) []string {
 	return nil
 }
 
-// skipIfWrongGroupsReceive counts a dead letter as skipped if its record would reach the wrong groups, or none. It
-// keeps the committed offset there, so that the next run tries again.
+// skipIfWrongGroupsReceive counts a dead letter as skipped if its record would reach the wrong groups, or none.
 func (r *redriver) skipIfWrongGroupsReceive(counts *Result, dead *deadLetter, repeating []string) (isSkipped bool) {
 	if r.IgnoreGroups {
 		return false
 	}
 
 	target := dead.source.Target
-	isFromDLQ := dead.record.Topic != "" // and not read from its source topic, which has no committed offsets
-	heldOffset, isHeld := r.heldOffsets[dead.record.Partition]
-	isBehindHeld := isFromDLQ && isHeld && dead.record.Offset > heldOffset
-
 	switch unsubscribed := r.findUnsubscribedGroups(dead); {
 	case len(repeating) > 0:
 		counts.Skipped.OtherGroups++
@@ -157,15 +152,10 @@ func (r *redriver) skipIfWrongGroupsReceive(counts *Result, dead *deadLetter, re
 	case len(unsubscribed) > 0:
 		counts.Skipped.NoGroup++
 		addGroups(&counts.UnsubscribedGroups, target, unsubscribed)
-	case isBehindHeld && r.historyDenied: // nothing would keep the next run from replaying it again
-		counts.Skipped.Behind++
 	default:
 		return false
 	}
 
-	if isFromDLQ && !isBehindHeld {
-		r.heldOffsets[dead.record.Partition] = dead.record.Offset
-	}
 	return true
 }
 

@@ -1,14 +1,11 @@
 package redrive
 
 import (
-	"fmt"
 	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ackproxy/ackproxy/policy/dlq/letter"
 )
@@ -97,43 +94,21 @@ func TestRedriveChecksWhoReceivesTheRecord(t *testing.T) {
 // A refused dead letter holds up no other, and a later run finds it without a flag once the cause is gone.
 func TestRedriveGoesOnAfterARefusalForGroups(t *testing.T) {
 	t.Parallel()
-	for hasHistory, wantFirst := range map[bool]int64{true: 2, false: 1} {
-		t.Run(fmt.Sprint("history=", hasHistory), func(t *testing.T) {
-			t.Parallel()
-			cluster, opts, client := broker(t, "orders", "mails", "dlq.orders")
-			if !hasHistory {
-				cluster.ControlKey(kmsg.CreateTopics.Int16(), func(req kmsg.Request) (kmsg.Response, error, bool) {
-					cluster.KeepControl()
-					resp := req.ResponseKind().(*kmsg.CreateTopicsResponse)
-					resp.Topics = []kmsg.CreateTopicsResponseTopic{
-						{Topic: HistoryTopic, ErrorCode: kerr.TopicAuthorizationFailed.Code},
-					}
-					return resp, nil, true
-				})
-			}
-			commitOffset(t, client, "archive", "orders")
-			ofMails := func(l *letter.Letter) { l.Topic = "mails" }
-			put(t, client, dead(0, nil), dead(3, ofMails), dead(1, ofMails))
+	opts, client := brokers(t, "orders", "mails", "dlq.orders")
+	commitOffset(t, client, "archive", "orders")
+	ofMails := func(l *letter.Letter) { l.Topic = "mails" }
+	put(t, client, dead(0, nil), dead(3, ofMails), dead(1, ofMails))
 
-			o := Options{Client: opts, Topic: "dlq.orders"}
-			wantReplayed := func(want int64) {
-				t.Helper()
-				if r, err := Run(t.Context(), o); err != nil || r.Redriven != want {
-					t.Fatalf("got %+v, %v; want %d replayed", r, err, want)
-				}
-			}
-			wantReplayed(wantFirst)
-			wantReplayed(0)
-			if _, err := kadm.NewClient(client).DeleteGroup(t.Context(), "archive"); err != nil {
-				t.Fatal(err)
-			}
-			wantReplayed(3 - wantFirst)
+	returns(t, 2, Options{Client: opts})
+	returns(t, 0, Options{Client: opts})
+	if _, err := kadm.NewClient(client).DeleteGroup(t.Context(), "archive"); err != nil {
+		t.Fatal(err)
+	}
+	returns(t, 1, Options{Client: opts})
 
-			once(t, all(t, opts, "orders"), 1)
-			if got := all(t, opts, "mails"); len(got) != 2 {
-				t.Errorf("records of the other topic: got %d, want 2", len(got))
-			}
-		})
+	once(t, all(t, opts, "orders"), 1)
+	if got := all(t, opts, "mails"); len(got) != 2 {
+		t.Errorf("records of the other topic: got %d, want 2", len(got))
 	}
 }
 

@@ -74,11 +74,7 @@ func (r *sourceReplayer) collectReferences(ctx context.Context) error {
 		return r.groupNameInUseError()
 	}
 
-	r.history.nextOffset = 0
-	if err := r.history.readToEnd(ctx, !r.DryRun, r.applyOrDeferHistoryEntry); err != nil {
-		return err
-	}
-	if err := r.markLegacyReplays(ctx); err != nil {
+	if err := r.history.readFromStart(ctx, !r.DryRun, r.applyOrDeferHistoryEntry); err != nil {
 		return err
 	}
 
@@ -89,17 +85,11 @@ func (r *sourceReplayer) collectReferences(ctx context.Context) error {
 	return nil
 }
 
-// collectReferencesFromDLQ reads the topic from its start, because runs without Options.Reread commit offsets past the
-// dead letters that they skip.
 func (r *sourceReplayer) collectReferencesFromDLQ(ctx context.Context) error {
 	deadLetters, err := listSpans(ctx, r.client, r.Topic, nil)
 	if err != nil {
 		return err
 	}
-	if err := r.adoptLegacyPositions(ctx, deadLetters.clone()); err != nil {
-		return err
-	}
-
 	r.collected = deadLetters
 
 	onLetter, onState := r.referenceFilter.splitByState()
@@ -126,6 +116,9 @@ func (r *sourceReplayer) collectReferencesFromDLQ(ctx context.Context) error {
 	}, r.Scanning)
 	if err != nil {
 		return err
+	}
+	if deadLetters.hasLostRecords() {
+		return errLettersMoved
 	}
 	if _, err := r.catalog.limits.readFromBrokers(ctx, r.client.Client); err != nil {
 		return err
@@ -171,15 +164,9 @@ func (r *sourceReplayer) countAndSelect(dead *deadLetter, filter Filter) (isSele
 	}
 
 	r.result.Read++
-	switch {
-	case r.isCancelledByAccept(dead):
-		r.result.Accepted++
-	case !r.needsReplay(dead):
-		r.result.Discarded++
-	default:
-		return true
-	}
-	return false
+	state := r.closingState(dead)
+	r.result.countClosed(state)
+	return state == ""
 }
 
 func newReference(dead *deadLetter, excludedCause string) sourceRecordRef {
@@ -244,4 +231,5 @@ func (r *sourceReplayer) dropUnwantedReferences() {
 	}
 
 	r.references = wanted
+	r.selectedRecords += int64(len(wanted))
 }

@@ -4,8 +4,8 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -14,21 +14,17 @@ import (
 	"github.com/ackproxy/ackproxy/internal/util/english"
 	"github.com/ackproxy/ackproxy/internal/util/ranges"
 	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/policy/dlq/internal/copies"
 	"github.com/ackproxy/ackproxy/policy/dlq/letter"
 )
 
-// maxPendingBytes limits the records in one transaction, because small references can stand for large records.
-const maxPendingBytes = 4 << 20
-
-// sourceReplayer replays records from their source topic. It commits no offsets, so only the history prevents
-// duplicates.
+// sourceReplayer replays records from their source topic.
 type sourceReplayer struct {
 	*redriver
 	source                         *sourceTopic
 	referenceFilter, payloadFilter Filter
 
 	references []sourceRecordRef
-	pending    []*deadLetter // read from the source topic, and not replayed yet
 	absent     map[absentKey]*ranges.Set
 	ambiguous  map[sourceRecord][]ambiguousReplay // by position alone
 
@@ -76,9 +72,7 @@ func (r *redriver) resetPlan() {
 		}
 	}
 
-	clear(r.refused)
 	r.readers = nil // the next plan may have further topics
-	r.singleRecordTxnsLeft = 0
 }
 
 func (r *sourceReplayer) planReferences(ctx context.Context) error {
@@ -110,80 +104,70 @@ func (r *sourceReplayer) planReferences(ctx context.Context) error {
 		if reason == absenceNone && rec.Key != nil {
 			target.keys.watchKey(r.buildDeadLetter(ref, rec))
 		}
-		r.reportProgress(r.Scanning, &reader)
+		if r.Scanning != nil {
+			r.Scanning(int64(len(r.references)-len(reader.unread)), int64(len(r.references)))
+		}
 	}
 
 	return nil
 }
 
-func (r *sourceReplayer) reportProgress(report func(done, total int64), reader *sourceReader) {
-	if report != nil {
-		report(int64(len(r.references)-len(reader.unread)), int64(len(r.references)))
-	}
-}
-
-func (r *sourceReplayer) replayReferences(ctx context.Context) error {
+func (r *sourceReplayer) replayReferences(ctx context.Context) (err error) {
 	reader := sourceReader{sourceTopic: r.source, unread: r.references}
-	defer func() {
-		r.result.Remaining = int64(len(reader.unread) + len(r.pending))
-		r.result.Read -= r.result.Remaining
-	}()
-
-	r.rateStartedAt = time.Now()
-	for len(reader.unread)+len(r.pending) > 0 {
-		if r.reachesReplayLimit(0) {
-			r.result.Limited = true
-			return nil
-		}
-
-		size := r.takeNextTransactionRecordLimit()
-		if r.Limit > 0 {
-			size = min(size, r.Limit-int(r.result.Redriven))
-		}
-		if err := r.readSourceIntoPending(ctx, &reader, size); err != nil {
-			return err
-		}
-		if err := r.replayPending(ctx, min(size, len(r.pending))); err != nil {
-			return err
-		}
+	r.startRate()
+	for len(reader.unread) > 0 && err == nil {
+		err = r.enqueueNextRecord(ctx, &reader)
+	}
+	if err == nil {
+		err = r.drainQueue(ctx)
 	}
 
-	return nil
+	r.result.Remaining = int64(len(reader.unread) + r.queue.len())
+	if errors.Is(err, errLimitReached) {
+		r.result.Remaining++
+		err = nil
+	}
+	r.result.Read -= r.result.Remaining
+	return err
 }
 
-// readSourceIntoPending reads records until there are enough for a transaction.
-func (r *sourceReplayer) readSourceIntoPending(ctx context.Context, reader *sourceReader, size int) error {
-	pendingBytes := 0
-	for _, dead := range r.pending {
-		pendingBytes += maxEncodedSize(dead.record)
+func (r *sourceReplayer) enqueueNextRecord(ctx context.Context, reader *sourceReader) error {
+	ref, rec, reason, err := reader.readNext(ctx)
+	if err != nil {
+		return err
+	}
+	if reason != absenceNone {
+		r.countAbsentRecord(ref, reason)
+		return ctx.Err()
 	}
 
-	for len(reader.unread) > 0 && len(r.pending) < size && pendingBytes < maxPendingBytes {
-		ref, rec, reason, err := reader.readNext(ctx)
-		if err != nil {
-			return err
-		}
-
-		r.reportProgress(r.Progress, reader)
-		if reason != absenceNone {
-			r.countAbsentRecord(ref, reason)
-			continue
-		}
-
-		dead := r.buildDeadLetter(ref, rec)
-		if !r.filterFetchedRecord(ref, dead) {
-			continue
-		}
-		if ref.origin.Value().topicID == "" && ref.checksum == 0 {
-			r.warnOfUnverifiedIdentity()
-		}
-		r.warnIfNewerThanFailure(ref, rec)
-
-		r.pending = append(r.pending, dead)
-		pendingBytes += maxEncodedSize(dead.record)
+	dead := r.buildDeadLetter(ref, rec)
+	if !r.filterFetchedRecord(ref, dead) {
+		return ctx.Err()
 	}
+	if ref.origin.Value().topicID == "" && ref.checksum == 0 {
+		r.warnOfUnverifiedIdentity()
+	}
+	r.warnIfNewerThanFailure(ref, rec)
 
-	return ctx.Err()
+	key, _ := r.index.add(&dead.source)
+	c := &candidate{dead: dead, key: key, closedAs: func() string { return r.judgeSourceRecord(dead) }}
+	if err := r.enqueue(ctx, c); err != nil {
+		return err
+	}
+	return r.replayIfFull(ctx, copies.MaxEncodedSize(dead.record))
+}
+
+// judgeSourceRecord returns "" while a record of the source topic still needs its replay.
+func (r *sourceReplayer) judgeSourceRecord(dead *deadLetter) (closedState string) {
+	asListed := *dead // a reference without a group stands for every group
+	asListed.record = nil
+	asListed.Time = time.Time{}
+	asListed.accepted = false // the reference was judged by the time of its failure
+	asListed.discarded = r.catalog.isDiscarded(&asListed)
+	asListed.dlqTopic = r.Topic
+	asListed.replayedTo, _ = r.catalog.replays.find(dead.source, dead.Group)
+	return r.closingState(&asListed)
 }
 
 // filterFetchedRecord applies the conditions that need the record itself, and counts a record that fails them.
@@ -191,8 +175,6 @@ func (r *sourceReplayer) filterFetchedRecord(ref sourceRecordRef, dead *deadLett
 	switch {
 	case !r.payloadFilter.matchesDeadLetter(dead, r.now):
 		r.result.Filtered++
-	case dead.discarded && !r.needsReplay(dead):
-		r.result.Discarded++
 	case r.wasReplayedWithoutID(ref, dead.source.Checksum):
 		r.result.Duplicates++
 	default:
@@ -257,49 +239,5 @@ func (r *sourceReplayer) buildDeadLetter(ref sourceRecordRef, rec *kgo.Record) *
 
 	dead := r.catalog.parseDeadLetter(built, r.To)
 	dead.acceptedLate = ref.origin.Value().acceptedLate
-
-	asListed := *dead // a reference without a group stands for every group
-	asListed.record = nil
-	asListed.Time = time.Time{}
-	dead.discarded = r.catalog.isDiscarded(&asListed)
 	return dead
-}
-
-// replayPending replays the first pending records in one transaction. They stay pending if it must be tried again.
-func (r *sourceReplayer) replayPending(ctx context.Context, count int) error {
-	sel, err := r.newReplayBatch(ctx)
-	if err != nil {
-		return err
-	}
-
-	var read []*kgo.Record
-	for _, dead := range r.pending[:count] {
-		read = append(read, dead.record)
-		key, state, _ := r.index.lookupState(&dead.source)
-		r.index.states[key] = state
-		if state.flags&flagReplayed != 0 || sel.keys[key] {
-			sel.counts.Duplicates++
-		} else if err := r.selectIfTargetAccepts(ctx, sel, dead, key); err != nil {
-			return err
-		}
-	}
-
-	if !r.DryRun && len(sel.records) > 0 {
-		startedAt := time.Now()
-		err, endErr := r.runInTransaction(ctx, func() error {
-			return r.produceBatchAndHistory(ctx, r.client.Client, sel)
-		})
-		r.resizeTransactions(time.Since(startedAt))
-		if err != nil || endErr != nil {
-			return r.prepareRetry(ctx, read, sel, err, endErr)
-		}
-	}
-
-	r.recordCommittedBatch(sel)
-	r.pending = slices.Delete(r.pending, 0, count)
-	if r.DryRun {
-		r.transactionRecords = maxRecordsPerRead
-		return nil
-	}
-	return r.waitForRateLimit(ctx)
 }

@@ -451,23 +451,9 @@ func TestHistoryWritesFitTheTopic(t *testing.T) {
 	r.check(r.cluster.DeleteRecords("orders", 0, 2*expired))
 
 	r.replay(r.fromDLQ(), complete, Skipped{Expired: expired})
-	if result := r.replay(r.fromDLQ(), 0, Skipped{}); result.KnownExpired+result.Duplicates != expired {
-		t.Errorf("the second run: got %+v, want %d records that need no report", result, expired)
+	if result := r.replay(r.fromDLQ(), 0, Skipped{}); result.KnownExpired+result.Duplicates != expired+complete {
+		t.Errorf("the second run: got %+v, want %d records that need no report", result, expired+complete)
 	}
 	_, err := Discard(t.Context(), DiscardOptions{Client: r.opts, Topic: "dlq.orders"})
 	r.check(err)
-}
-
-func TestStoppedRereadSaysToRunAgain(t *testing.T) {
-	r := newSourceRig(t, 4)
-	first := listOf(0, 2)
-	first.Client = r.opts
-	runSecondList := sync.OnceFunc(func() { r.replay(listOf(3, 3), 1, Skipped{}) })
-	first.Progress = func(_, _ int64) { runSecondList() }
-
-	if _, err := Run(t.Context(), first); !strings.Contains(fmt.Sprint(err), "run the command again") {
-		t.Errorf("got %v, want the advice to run the command again", err)
-	}
-	r.replay(first, 3, Skipped{})
-	r.wantCopies("3 0 1 2")
 }

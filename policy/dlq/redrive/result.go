@@ -5,18 +5,19 @@ import "slices"
 // Result says what a redrive has done, or would do.
 type Result struct {
 	Topic    string         `json:"topic"`
-	Group    string         `json:"group"`
+	Group    string         `json:"group"` // the beginning of the run's transactional id
 	DryRun   bool           `json:"dry_run"`
 	Read     int64          `json:"read"`
 	Redriven int64          `json:"redriven"`
 	To       map[string]int `json:"to"` // records written to each topic
 	Filtered int64          `json:"filtered"`
 	Skipped  Skipped        `json:"skipped"`
-	// offsets left for a later run: in each partition, everything after the first dead letter that is not old enough
-	// yet
+	// dead letters that the filter older leaves for a later run
 	Younger   int64 `json:"younger"`
 	Done      bool  `json:"done"` // everything that was there at the start is handled, except Younger
 	Remaining int64 `json:"remaining"`
+	// HasNoDeadLetters says that the topic has records, and that none is a dead letter.
+	HasNoDeadLetters bool `json:"-"`
 
 	Duplicates int64 `json:"duplicates"` // dead letters whose record was replayed already, or has a fuller dead letter
 	Accepted   int64 `json:"accepted"`   // dead letters whose group accepted the record afterwards
@@ -28,6 +29,8 @@ type Result struct {
 	Warnings    []string            `json:"warnings,omitempty"` // what the run could not check or remember
 	// ShareGroups has the share groups that would receive the records of a dry run, as far as they are known.
 	ShareGroups []string `json:"share_groups,omitempty"`
+	// Unpaced has the share groups that could not set the pace, each with the cause: stopped, behind or unreadable.
+	Unpaced map[string]string `json:"unpaced,omitempty"`
 
 	Discarded    int64 `json:"discarded"`     // not replayed, because of Discard
 	NoRecord     int64 `json:"no_record"`     // offsets of transaction markers, and of aborted or compacted records
@@ -44,7 +47,7 @@ type Result struct {
 	UnsubscribedGroups map[string][]string `json:"unsubscribed_groups,omitempty"`
 }
 
-// Skipped counts records that were not replayed. The position moves past them, so that they do not block others.
+// Skipped counts records that were not replayed. Each run tries them again.
 type Skipped struct {
 	Hops      int64 `json:"hops"`       // too many hops
 	NoPayload int64 `json:"no_payload"` // the dead letter has only headers
@@ -62,17 +65,17 @@ type Skipped struct {
 	Timestamp int64 `json:"timestamp"` // the timestamp at the offset suggests another record
 	Uncertain int64 `json:"uncertain"` // the record may not have been lost
 
-	// The position does not move past the following, so the next run tries them again. See Options.IgnoreGroups.
+	// For the following, see Options.IgnoreGroups.
 
 	OtherGroups int64 `json:"other_groups"` // groups in which the record has not failed would get it again
 	NoGroup     int64 `json:"no_group"`     // no group reads Options.To
-	Behind      int64 `json:"behind"`       // without the history: it follows one of these in its partition
+	Behind      int64 `json:"behind"`       // always 0
 }
 
 // Letters returns how many selected dead letters were not replayed.
 func (s *Skipped) Letters() int64 {
 	return s.Hops + s.NoPayload + s.NoTopic + s.Refused + s.Superseded + s.Newer +
-		s.Expired + s.Recreated + s.Timestamp + s.Uncertain + s.OtherGroups + s.NoGroup + s.Behind
+		s.Expired + s.Recreated + s.Timestamp + s.Uncertain + s.OtherGroups + s.NoGroup
 }
 
 func (r *Result) countSkippedWithoutPayload(topic string, count int64) {
@@ -90,43 +93,36 @@ func (r *Result) countSkippedAsUncertain(cause string, count int64) {
 	r.Skipped.Uncertain += count
 }
 
-func (r *Result) addCounts(o *Result) {
-	r.Read += o.Read
-	r.Redriven += o.Redriven
-	r.Filtered += o.Filtered
-	r.Duplicates += o.Duplicates
-	r.Accepted += o.Accepted
-	r.AcceptedLate += o.AcceptedLate
-	r.Skipped.Superseded += o.Skipped.Superseded
-	r.Skipped.Newer += o.Skipped.Newer
-	r.Skipped.Hops += o.Skipped.Hops
-	r.Skipped.NoTopic += o.Skipped.NoTopic
-	r.Skipped.Refused += o.Skipped.Refused
-	r.Skipped.NoLetter += o.Skipped.NoLetter
-	r.Skipped.OtherGroups += o.Skipped.OtherGroups
-	r.Skipped.NoGroup += o.Skipped.NoGroup
-	r.Skipped.Behind += o.Skipped.Behind
-	r.Discarded += o.Discarded
-	r.Skipped.Uncertain += o.Skipped.Uncertain
-	for _, cause := range o.UncertainCauses {
-		r.countSkippedAsUncertain(cause, 0)
+// Unsettled returns how many of the selected dead letters or listed records still need a decision.
+func (r *Result) Unsettled() int64 {
+	if r.Topic == "" { // nobody can discard a line of a list
+		return r.Skipped.Letters()
 	}
+	return r.Skipped.Letters() + r.KnownExpired + r.NoRecord
+}
 
-	for topic, groups := range o.OtherGroups {
-		addGroups(&r.OtherGroups, topic, groups)
+// countClosed counts a dead letter in a closed state. It ignores others.
+func (r *Result) countClosed(state string) {
+	switch state {
+	case stateReplayed:
+		r.Duplicates++
+	case stateAccepted:
+		r.Accepted++
+	case stateDiscarded:
+		r.Discarded++
 	}
-	for topic, groups := range o.RepeatingGroups {
-		addGroups(&r.RepeatingGroups, topic, groups)
-	}
-	for topic, groups := range o.UnsubscribedGroups {
-		addGroups(&r.UnsubscribedGroups, topic, groups)
-	}
+}
 
-	for topic, count := range o.NoPayloadTopics {
-		r.countSkippedWithoutPayload(topic, count)
+// forNextAttempt keeps what has happened, and drops what the next attempt counts again.
+func (r *Result) forNextAttempt() Result {
+	next := Result{Topic: r.Topic, Group: r.Group, DryRun: r.DryRun, To: map[string]int{}}
+	next.Warnings = r.Warnings
+	next.Unpaced = r.Unpaced
+	if !r.DryRun {
+		next.Redriven = r.Redriven
+		next.To = r.To
+		next.AcceptedLate = r.AcceptedLate
+		next.OtherGroups = r.OtherGroups
 	}
-
-	for topic, n := range o.To {
-		r.To[topic] += n
-	}
+	return next
 }

@@ -1,8 +1,8 @@
 package redrive
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -26,10 +26,8 @@ func newReadCommittedCursor(
 	return c
 }
 
-var errSpanEnded = errors.New("the span has ended")
-
-// forEachRemainingRecord reads the rest of all spans, one partition after the other. each may end a span early with
-// endSpanBefore. progress is called now and then, and may be nil.
+// forEachRemainingRecord reads the rest of all spans, one partition after the other. progress is called now and then,
+// and may be nil.
 func (p partitionSpans) forEachRemainingRecord(
 	ctx context.Context,
 	client *kafkaread.Client,
@@ -44,19 +42,19 @@ func (p partitionSpans) forEachRemainingRecord(
 
 	for _, tp := range p.sortedPartitions() {
 		s := p[tp]
-		err := newReadCommittedCursor(client, s.topic, tp.partition, s.next, s.end).
-			Each(ctx, func(r *kgo.Record) error {
-				if r.Offset >= s.end {
-					return errSpanEnded
-				}
-				s.next = r.Offset
-				if r.Offset%maxRecordsPerRead == 0 {
-					report()
-				}
-				return each(r)
-			})
-		if err != nil && !errors.Is(err, errSpanEnded) {
-			return fmt.Errorf("read %s: %w", tp.topic, err)
+		cursor := newReadCommittedCursor(client, s.topic, tp.partition, s.next, s.end)
+		var eachErr error
+		err := cursor.Each(ctx, func(r *kgo.Record) error {
+			s.next = r.Offset
+			if r.Offset%maxRecordsPerRead == 0 {
+				report()
+			}
+			eachErr = each(r)
+			return eachErr
+		})
+		s.deleted += cursor.Expired
+		if err != nil {
+			return cmp.Or(eachErr, fmt.Errorf("read %s: %w", tp.topic, err))
 		}
 
 		s.next = max(s.next, s.end)

@@ -3,17 +3,12 @@ package redrive
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ackproxy/ackproxy/internal/kafka/kafkaread"
 )
@@ -28,8 +23,7 @@ type topicPartition struct {
 type span struct {
 	topic            *kafkaread.Topic
 	start, next, end int64
-	// offsets after a dead letter that is not old enough yet; they were before end until it was found
-	tooYoung int64
+	deleted          int64 // offsets that the brokers have deleted before they were read
 }
 
 // partitionSpans has the position in each partition, and its end at the beginning of the run. Later records are not
@@ -115,42 +109,6 @@ func (p partitionSpans) singleTopic() *kafkaread.Topic {
 	return nil
 }
 
-// skipRemovedOffsets leaves out the offsets of a topic that the brokers have removed since the start, at either end.
-func (p partitionSpans) skipRemovedOffsets(ctx context.Context, client *kafkaread.Client) error {
-	topic := p.singleTopic()
-	if err := client.Retry(ctx, func() error { return client.Refresh(ctx, topic) }); err != nil {
-		return err
-	}
-
-	starts, err := client.Offsets(ctx, topic, kafkaread.Start)
-	if err != nil {
-		return err
-	}
-
-	ends, err := client.Offsets(ctx, topic, kafkaread.End)
-	if err != nil {
-		return err
-	}
-
-	for tp, s := range p {
-		s.end = min(s.end, ends[tp.partition])
-		s.next = max(s.next, min(starts[tp.partition], s.end))
-	}
-	return nil
-}
-
-// advancePast marks a record as read. It reports whether the record is new, within its span and no control record.
-// After a rebalance, the consumer starts again at the committed offset, which a skipped dead letter may hold back.
-func (p partitionSpans) advancePast(r *kgo.Record) (isDataInSpan bool) {
-	s := p[topicPartition{topic: r.Topic, partition: r.Partition}]
-	if s == nil { // the partition was created after the start
-		return false
-	}
-	isNew := r.Offset >= s.next
-	s.next = max(s.next, min(r.Offset+1, s.end))
-	return isNew && s.start <= r.Offset && r.Offset < s.end && !r.Attrs.IsControl()
-}
-
 // capEndsAt leaves out the records that have arrived since an earlier reading of the same topic.
 func (p partitionSpans) capEndsAt(earlier partitionSpans) {
 	for tp, s := range p {
@@ -160,61 +118,6 @@ func (p partitionSpans) capEndsAt(earlier partitionSpans) {
 			s.end = min(s.end, earlier[tp].end)
 		}
 	}
-}
-
-// rewindBefore undoes advancePast for records that the run does not handle.
-func (p partitionSpans) rewindBefore(records []*kgo.Record) {
-	for _, r := range records {
-		s := p[topicPartition{topic: r.Topic, partition: r.Partition}]
-		s.next = min(s.next, r.Offset)
-	}
-}
-
-// endSpanBefore ends the reading of a partition before a record, for this run.
-func (p partitionSpans) endSpanBefore(r *kgo.Record) {
-	if s := p[topicPartition{topic: r.Topic, partition: r.Partition}]; s != nil && s.next <= r.Offset &&
-		r.Offset < s.end {
-		s.tooYoung += s.end - r.Offset
-		s.end = r.Offset
-	}
-}
-
-// countTooYoung returns how many offsets endSpanBefore has excluded.
-func (p partitionSpans) countTooYoung() (n int64) {
-	for _, s := range p {
-		n += s.tooYoung
-	}
-	return n
-}
-
-// capCommitOffsets changes a transaction so that it commits only the positions of records that were taken. The client
-// would commit everything that it has polled, including records after the end. Without a history, it commits legacy
-// positions.
-func (p partitionSpans) capCommitOffsets(
-	req *kmsg.TxnOffsetCommitRequest,
-	withHistory bool,
-	heldOffsets map[int32]int64,
-) {
-	for i := range req.Topics {
-		t := &req.Topics[i]
-		t.Partitions = slices.DeleteFunc(t.Partitions, func(c kmsg.TxnOffsetCommitRequestTopicPartition) bool {
-			return p[topicPartition{topic: t.Topic, partition: c.Partition}] == nil
-		})
-		for j := range t.Partitions {
-			c := &t.Partitions[j]
-			c.Offset = min(c.Offset, p[topicPartition{topic: t.Topic, partition: c.Partition}].next)
-			if held, ok := heldOffsets[c.Partition]; ok {
-				c.Offset = min(c.Offset, held)
-			}
-			if withHistory {
-				c.Metadata = new(positionPrefix + strconv.Itoa(positionVersion))
-			}
-		}
-	}
-
-	req.Topics = slices.DeleteFunc(req.Topics, func(t kmsg.TxnOffsetCommitRequestTopic) bool {
-		return len(t.Partitions) == 0
-	})
 }
 
 // isFullyRead reports whether everything was read.
@@ -245,87 +148,31 @@ func (p partitionSpans) clone() partitionSpans {
 	return c
 }
 
-func (p partitionSpans) copyInto(dst partitionSpans) {
-	for tp, s := range p {
-		*dst[tp] = *s
-	}
-}
-
 func (p partitionSpans) sortedPartitions() []topicPartition {
 	return slices.SortedFunc(maps.Keys(p), func(a, b topicPartition) int {
 		return cmp.Or(cmp.Compare(a.topic, b.topic), cmp.Compare(a.partition, b.partition))
 	})
 }
 
-// finishedPartitions returns the partitions that were read to their end.
-func (p partitionSpans) finishedPartitions() map[string][]int32 {
-	all := map[string][]int32{}
-	for tp, s := range p {
-		if s.next >= s.end {
-			all[tp.topic] = append(all[tp.topic], tp.partition)
-		}
-	}
-	return all
-}
-
-// maxFetches limits the memory for records that are read ahead, however many brokers there are.
-const maxFetches = 3
-
-// consumerOptions returns the options for reading committed records. Control records are included, because they also
-// advance the position.
-func (r *redriver) consumerOptions() []kgo.Opt {
-	return append(r.client.FetchLimits(fetchBytes, maxFetches),
-		kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.KeepControlRecords(), kgo.FetchMaxWait(500*time.Millisecond))
-}
-
 // maxRecordsPerRead is the largest number of records to read at a time.
 const maxRecordsPerRead = 1000
 
-// pollTimeout is how long the consumer may have nothing before the run checks whether its records still exist.
-const pollTimeout = 3 * time.Second
-
-// pollRecords returns the next records of the consumer. It returns none if the rest was removed. A quota or a slow link
-// can keep the consumer waiting, so it waits long while the brokers respond to other requests.
-func (r *redriver) pollRecords(
-	ctx context.Context,
-	session *kgo.GroupTransactSession,
-	spans partitionSpans,
-	maxRecords int,
-) ([]*kgo.Record, error) {
-	for startedAt := time.Now(); time.Since(startedAt) < kafkaread.QuotaTimeout; {
-		pollCtx, cancel := context.WithTimeout(ctx, pollTimeout)
-		fetches := session.PollRecords(pollCtx, maxRecords)
-		cancel()
-
-		if ctx.Err() != nil {
-			return nil, ctx.Err()
-		}
-
-		for _, failed := range fetches.Errors() {
-			if large, ok := errors.AsType[*kgo.ErrDecompressTooLarge](failed.Err); ok {
-				return nil, fmt.Errorf(
-					"the batch at %s/%d/%d is too large for the memory limit (run the command with more memory)",
-					large.Topic, large.Partition, large.Offset)
-			}
-			_, truncated := errors.AsType[*kgo.ErrDataLoss](failed.Err) // the consumer goes on by itself
-			if !truncated && !kerr.IsRetriable(failed.Err) && !errors.Is(failed.Err, context.DeadlineExceeded) {
-				return nil, failed.Err
-			}
-		}
-
-		if read := fetches.Records(); len(read) > 0 {
-			return read, nil
-		}
-		if err := spans.skipRemovedOffsets(ctx, r.client); err != nil {
-			return nil, fmt.Errorf("read %s: %w", r.Topic, err)
-		}
-		if spans.isFullyRead() {
-			return nil, nil
+// hasLostRecords reports whether the brokers have deleted offsets before they were read.
+func (p partitionSpans) hasLostRecords() bool {
+	for _, s := range p {
+		if s.deleted > 0 {
+			return true
 		}
 	}
+	return false
+}
 
-	if r.client.Throttled() {
-		return nil, kafkaread.ErrQuota
+// skipsPartOf reports whether a span begins later than in other spans of the same partitions.
+func (p partitionSpans) skipsPartOf(all partitionSpans) bool {
+	for at, s := range p {
+		if s.start > all[at].start {
+			return true
+		}
 	}
-	return nil, fmt.Errorf("the brokers sent nothing for %s", kafkaread.QuotaTimeout)
+	return false
 }

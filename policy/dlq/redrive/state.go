@@ -29,7 +29,7 @@ func (dead *deadLetter) state() string {
 		return stateDiscarded
 	case dead.accepted:
 		return stateAccepted
-	case dead.unconfirmed:
+	case dead.unconfirmed, dead.isBeforeOldPosition:
 		return stateUnconfirmed
 	}
 	return stateOpen
@@ -64,10 +64,10 @@ func (f Filter) splitByState() (onLetter, onState Filter) {
 	return onLetter, onState
 }
 
-// maySelectLater reports whether a dead letter can come to match, because its state changes.
-func (f Filter) maySelectLater(dead *deadLetter) bool {
+// asksForReplayed reports whether the filter names the state replayed.
+func (f Filter) asksForReplayed() bool {
 	return slices.ContainsFunc(f.terms, func(t filterTerm) bool {
-		return t.key == "state" && (t.text != "state=open" || dead.state() == stateUnconfirmed)
+		return t.key == "state" && !t.negated && slices.Contains(t.values, stateReplayed)
 	})
 }
 
@@ -184,4 +184,5 @@ func (c *catalog) setState(dead *deadLetter) {
 	dead.discarded = c.isDiscarded(dead)
 	dead.replayedTo, dead.replayedBy = c.replays.find(dead.source, dead.Group)
 	dead.unconfirmed = c.limits.isUnconfirmed(dead)
+	dead.isBeforeOldPosition = c.oldPositions.covers(dead)
 }

@@ -13,12 +13,16 @@ import (
 	"github.com/ackproxy/ackproxy/codec"
 	"github.com/ackproxy/ackproxy/internal/kafka/kafkaclient"
 	"github.com/ackproxy/ackproxy/internal/kafka/kafkaread"
+	"github.com/ackproxy/ackproxy/policy/dlq/internal/pace"
 	"github.com/ackproxy/ackproxy/policy/dlq/internal/requestsize"
 )
 
 // targetTopic is a topic that records are replayed to.
 type targetTopic struct {
 	name, id   string
+	topic      *kafkaread.Topic
+	isWritable bool
+	pacers     map[string]*pace.Pacer // by group
 	partitions int32
 	maxBytes   int                    // maximum size of a batch; 0: not known
 	probed     map[int32]requestSizes // by partition
@@ -45,6 +49,9 @@ func (r *redriver) lookupTargetTopic(ctx context.Context, name string) (*targetT
 	t := &targetTopic{
 		name:       name,
 		id:         codec.UUID(found.TopicID).String(),
+		topic:      kafkaread.TopicFromMetadata(name, found),
+		isWritable: kafkaclient.Permits(found, kmsg.ACLOperationWrite),
+		pacers:     map[string]*pace.Pacer{},
 		partitions: max(1, int32(len(found.Partitions))),
 	}
 
@@ -83,26 +90,13 @@ func topicBatchLimit(configs map[string]string) (bytes int, isKnown bool) {
 	return bytes, true
 }
 
-// checkTargetsStillExist returns an error if a target of a selection was deleted after it was looked up. The errors of
-// the producer do not tell if another topic has its name now.
-func (r *redriver) checkTargetsStillExist(ctx context.Context, sel *replayBatch) error {
-	for name := range sel.counts.To {
-		now, err := r.client.Describe(ctx, name)
-		if IsTopicMissing(err) || (err == nil && codec.UUID(now.ID).String() != r.targets[name].id) {
-			return fmt.Errorf("topic %s: %w", name, kafkaread.ErrTopicDeleted)
-		}
-	}
-	return nil
-}
-
 // partitionForSource returns the partition that a record is replayed to.
 func (t *targetTopic) partitionForSource(source int32) int32 { return max(source, 0) % t.partitions }
 
 // requestSizes has the largest request that a leader has taken, and the smallest that it has not, in bytes. 0: none.
 type requestSizes struct{ maxAccepted, minDropped int }
 
-// probeBatchSizeAccepted reports whether a batch can reach a partition. The client of a transaction would repeat one
-// that cannot until the transaction expires.
+// probeBatchSizeAccepted reports whether a batch can reach a partition. One that cannot looks like an outage.
 func (r *redriver) probeBatchSizeAccepted(
 	ctx context.Context,
 	t *targetTopic,

@@ -223,16 +223,3 @@ func TestDiscardOfUnconfirmedLettersHidesNoLaterFailure(t *testing.T) {
 	r.discard("")
 	r.wantStates(0, 0)
 }
-
-func TestRecordThatIsFetchedAgainCountsOnce(t *testing.T) {
-	spans := partitionSpans{{topic: "dlq.orders"}: {end: 3}}
-	var taken []int64
-	for _, offset := range []int64{0, 1, 0, 1, 2} {
-		if spans.advancePast(&kgo.Record{Topic: "dlq.orders", Offset: offset}) {
-			taken = append(taken, offset)
-		}
-	}
-	if want := []int64{0, 1, 2}; !slices.Equal(taken, want) {
-		t.Errorf("got the offsets %v, want %v", taken, want)
-	}
-}

@@ -37,7 +37,8 @@ const (
 	// Copies: Value records from Offset on were written by a redrive. Target is the number of their hops. Brokers do
 	// not copy headers to their dead letters, so headers alone cannot carry that number.
 	Copies Kind = "copies"
-	// Position: runs of Group that kept no history have read this partition of a dead-letter topic up to Value.
+	// Position: runs of Group, which had no history and are older than 0.17.0, have read this partition of a
+	// dead-letter topic up to Value.
 	Position Kind = "position"
 	// Discarded: an operator has decided that Group needs no replay of the record. Value is when the record failed.
 	Discarded Kind = "discarded"
@@ -46,6 +47,14 @@ const (
 	// NoRecord: a redrive has found only markers, or aborted or compacted records, at Value listed offsets from Offset
 	// on.
 	NoRecord Kind = "no_record"
+	// Sending: a redrive is about to write Value copies to this partition, at or behind Offset. Target has the producer
+	// id and the first sequence number. A tombstone ends it. See Intent.
+	Sending Kind = "sending"
+	// Revoked: nobody may send further copies for the Sending entry with the same fields.
+	Revoked Kind = "revoked"
+	// ClosedUntil: all dead letters before the offset Value are closed in this partition of a dead-letter topic. Offset
+	// is 0, so that compaction keeps only the latest entry.
+	ClosedUntil Kind = "closed_until"
 )
 
 // Entry is one record of the topic. Times are milliseconds since 1970.
@@ -72,6 +81,12 @@ type Entry struct {
 	ForGroups GroupList
 	// Originals is set for Copies since 0.16.0.
 	Originals Originals
+	// Claim ties a Replayed entry to its Intent. It is empty before 0.17.0.
+	Claim string
+	// LeaderEpoch is for ClosedUntil, and shows whether the partition was truncated since. It may be empty.
+	LeaderEpoch string
+	// IsTombstone says that the entry is taken back. Releases before 0.17.0 ignore that.
+	IsTombstone bool
 }
 
 // GroupList has names of groups, with a zero byte between them.
@@ -94,6 +109,8 @@ const (
 	userHeader   = "ackproxy.user"
 	noteHeader   = "ackproxy.note"
 	groupsHeader = "ackproxy.groups"
+	claimHeader  = "ackproxy.claim"
+	epochHeader  = "ackproxy.leader_epoch"
 )
 
 const version = 1
@@ -107,6 +124,10 @@ var errMalformed = errors.New("not an entry")
 func (e *Entry) Record() *kgo.Record {
 	key := fmt.Appendf(nil, "v%d %s %s %s %d %d %x %s %s",
 		version, e.Kind, e.Topic, e.TopicID, e.Partition, e.Offset, e.Checksum, e.Target, e.Group)
+	if e.IsTombstone {
+		return &kgo.Record{Topic: Topic, Key: key}
+	}
+
 	record := &kgo.Record{Topic: Topic, Key: key, Value: strconv.AppendInt(nil, e.Value, 10)}
 	if e.IsExact {
 		record.Headers = append(record.Headers, kgo.RecordHeader{Key: exactHeader, Value: []byte("true")})
@@ -123,6 +144,12 @@ func (e *Entry) Record() *kgo.Record {
 	}
 	if e.ForGroups != "" {
 		record.Headers = append(record.Headers, kgo.RecordHeader{Key: groupsHeader, Value: []byte(e.ForGroups)})
+	}
+	if e.Claim != "" {
+		record.Headers = append(record.Headers, kgo.RecordHeader{Key: claimHeader, Value: []byte(e.Claim)})
+	}
+	if e.LeaderEpoch != "" {
+		record.Headers = append(record.Headers, kgo.RecordHeader{Key: epochHeader, Value: []byte(e.LeaderEpoch)})
 	}
 	if e.Originals.Topic != "" {
 		record.Headers = append(record.Headers,
@@ -146,6 +173,9 @@ func Parse(r *kgo.Record) (Entry, error) {
 	offset, err2 := strconv.ParseInt(fields[5], 10, 64)
 	checksum, err3 := strconv.ParseUint(fields[6], 16, 32)
 	value, err4 := strconv.ParseInt(string(r.Value), 10, 64)
+	if r.Value == nil {
+		err4 = nil
+	}
 	maxDeliveryCount, _ := strconv.ParseInt(headerValue(r, countHeader), 10, 16) // 0 without the header
 	return Entry{
 		Kind:      Kind(fields[1]),
@@ -164,6 +194,9 @@ func Parse(r *kgo.Record) (Entry, error) {
 		Originals: parseOriginals(headerValue(r, originalsHeader)),
 
 		MaxDeliveryCount: int16(maxDeliveryCount),
+		Claim:            headerValue(r, claimHeader),
+		LeaderEpoch:      headerValue(r, epochHeader),
+		IsTombstone:      r.Value == nil,
 	}, cmp.Or(err1, err2, err3, err4)
 }
 

@@ -325,9 +325,9 @@ var remedies = []struct {
 	{kerr.TransactionalIDAuthorizationFailed, "allow WRITE on that transactional id"},
 	{kerr.ClusterAuthorizationFailed,
 		"allow IdempotentWrite on the cluster; with IAM, kafka-cluster:WriteDataIdempotently"},
-	{kerr.GroupAuthorizationFailed, "allow READ on that group"},
+	{kerr.GroupAuthorizationFailed, "allow Describe on that group"},
 	{kerr.TopicAuthorizationFailed,
-		"allow READ on the dead-letter topics, and WRITE on the topics that the dead letters are replayed to"},
+		"allow READ on the dead-letter topics, and READ and WRITE on the topics that the dead letters are replayed to"},
 	{kerr.CoordinatorNotAvailable,
 		"on a cluster with fewer than three brokers, lower offsets.topic.replication.factor, transaction.state.log.replication.factor and transaction.state.log.min.isr"},
 	{kerr.UnknownTopicID, "a topic was deleted, or a broker has just failed: run the command again"},
@@ -338,11 +338,10 @@ var remedies = []struct {
 
 // exitErrorWithAdvice turns an error into one that says how to continue, or what to do about it.
 func exitErrorWithAdvice(cmd *cobra.Command, err error, resumeHint string) error {
-	isCommitUnknown := errors.Is(err, redrive.ErrCommitUnknown)
-	if cause := cli.GaveUpOnBrokers(cmd); cause != nil && !isCommitUnknown {
+	if cause := cli.GaveUpOnBrokers(cmd); cause != nil {
 		return cli.Failed(fmt.Errorf("%w%s", cause, resumeHint))
 	}
-	if errors.Is(err, context.Canceled) && !isCommitUnknown {
+	if errors.Is(err, context.Canceled) {
 		return cli.Failed(errors.New("interrupted" + resumeHint))
 	}
 	if errors.Is(err, kerr.UnknownTopicOrPartition) {

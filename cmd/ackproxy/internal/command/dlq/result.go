@@ -32,102 +32,103 @@ func printNounCountIfPositive(out io.Writer, count int64, one, many string) {
 
 func printRedriveResult(cmd *cobra.Command, r redrive.Result) {
 	out := cmd.OutOrStdout()
-	verb := "replayed"
+	fmt.Fprintln(out, describeReplayed(r))
+
+	printNounCountIfPositive(out, r.AcceptedLate,
+		"of these jobs had finished after its lock expired, and runs again",
+		"of these jobs had finished after their lock expired, and run again")
+	printSkipped(out, r)
+	printCountIfPositive(out, r.Younger, "left for a later run: too new for --filter older")
+	printCountIfPositive(out, r.Filtered, "not selected by the filters")
+	printCountIfPositive(out, r.Duplicates, "not needed: already replayed, or another dead letter of the same job")
+	printCountIfPositive(out, r.Accepted, "not needed: the group has finished the job since")
+	printCountIfPositive(out, r.Discarded, "not needed: discarded earlier. To replay discarded dead letters, add --include discarded")
+	printNounCountIfPositive(out, r.Skipped.NoLetter, "ignored: not a dead letter", "ignored: not dead letters")
+
+	if r.Limited {
+		fmt.Fprintln(out, "Stopped at --limit. Run the command again to replay more.")
+	}
+	for _, topic := range slices.Sorted(maps.Keys(r.OtherGroups)) {
+		fmt.Fprintf(out, "These other groups of topic %s also receive the records: %s. "+
+			"To avoid that, use --to with a topic that only the failed group reads.\n",
+			term.Visible(topic), joinGroups(r.OtherGroups[topic]))
+	}
+}
+
+func describeReplayed(r redrive.Result) string {
+	verb, noun := "Replayed", "dead letter"
 	if r.DryRun {
-		verb = "would be replayed"
+		verb = "Would replay"
+	}
+	if r.Topic == "" {
+		noun = "record"
 	}
 
 	var targets []string
 	for _, topic := range slices.Sorted(maps.Keys(r.To)) {
-		targets = append(targets, fmt.Sprintf("%d to %s", r.To[topic], topic))
+		if len(r.To) > 1 {
+			topic = fmt.Sprintf("%s (%d)", topic, r.To[topic])
+		}
+		targets = append(targets, term.Visible(topic))
 	}
 
-	fmt.Fprintf(out, "%s: %s read, %d %s",
-		cmp.Or(r.Topic, "the list"), english.Count(r.Read, "record"), r.Redriven, verb)
-	if len(targets) > 0 {
-		fmt.Fprintf(out, " (%s)", strings.Join(targets, ", "))
+	text := fmt.Sprintf("%s %s from %s", verb, english.Count(r.Redriven, noun), cmp.Or(r.Topic, "the list"))
+	switch {
+	case len(targets) > 0:
+		return text + " to " + strings.Join(targets, ", ") + "."
+	case r.Topic != "" && r.Done && r.Unsettled()+r.Younger == 0:
+		return text + ": none of the selected dead letters is open."
 	}
-
-	fmt.Fprintln(out)
-
-	printNounCountIfPositive(out, r.AcceptedLate,
-		"of these was finished and accepted late, after its lock: that work runs again",
-		"of these were finished and accepted late, after their lock: that work runs again")
-	printCountIfPositive(out, r.Filtered, "not chosen by the filter")
-	printSkipped(out, r)
-	printNounCountIfPositive(out, r.Duplicates, "duplicate: its record is replayed only once",
-		"duplicates: their record is replayed only once")
-	printNounCountIfPositive(out, r.Accepted, "not needed: its group accepted the record later",
-		"not needed: their group accepted the record later")
-	printNounCountIfPositive(out, r.Discarded, "discarded (--include discarded replays it)",
-		"discarded (--include discarded replays them)")
-	printNounCountIfPositive(out, r.NoRecord,
-		"offset without a record: a transaction marker, or an aborted or compacted record",
-		"offsets without a record: transaction markers, or aborted or compacted records")
-	printCountIfPositive(out, r.KnownExpired, "expired, as an earlier run has reported")
-	printNounCountIfPositive(out, r.Skipped.NoLetter, "skipped: not a dead letter", "skipped: not dead letters")
-
-	if r.Topic != "" && r.Read == 0 && r.Younger == 0 {
-		fmt.Fprintln(out, "  the topic has no unread dead letters (a redrive skips any that an earlier run has read)")
-	}
-
-	printCountIfPositive(out, r.Younger,
-		"left for a later run: not old enough yet, or behind a dead letter that is not")
-	if r.Limited {
-		fmt.Fprintln(out, "  stopped at --limit: the next run continues, with or without that flag")
-	} else if !r.Done {
-		fmt.Fprintf(out, "  %d still to be read\n", r.Remaining)
-	}
-
-	for _, topic := range slices.Sorted(maps.Keys(r.OtherGroups)) {
-		fmt.Fprintf(out, "other groups of %s also receive these records: %s "+
-			"(to avoid that, use --to with a topic that only the rejecting group reads)\n",
-			topic, joinGroups(r.OtherGroups[topic]))
-	}
+	return text + "."
 }
 
 func joinGroups(groups []string) string { return term.Visible(strings.Join(groups, ", ")) }
 
 func printSkipped(out io.Writer, r redrive.Result) {
 	skipped := r.Skipped
-	printCountIfPositive(out, skipped.Hops, "skipped: more hops than --max-hops")
+	noPayload := "the dead letter lacks the record. --reread TOPIC reads the record from its source topic"
 	if r.Topic == "" {
-		printCountIfPositive(out, skipped.NoPayload, "skipped: not in the topic that --reread names")
-	} else {
-		printNounCountIfPositive(out, skipped.NoPayload,
-			"skipped: without payload (a redrive needs --reread TOPIC for it)",
-			"skipped: without payload (a redrive needs --reread TOPIC for them)")
+		noPayload = "the record is not in the topic that --reread names"
 	}
 
-	printNounCountIfPositive(out, skipped.NoTopic, "skipped: its topic is missing", "skipped: their topic is missing")
-	printNounCountIfPositive(out, skipped.Refused, "skipped: its topic refuses it (too large, or without a key)",
-		"skipped: their topic refuses them (too large, or without a key)")
-	printNounCountIfPositive(out, skipped.Superseded,
-		"skipped: its topic is compacted, and its key has a newer value or was deleted (--overwrite replays it)",
-		"skipped: their topic is compacted, and their key has a newer value or was deleted (--overwrite replays them)")
-	printCountIfPositive(out, skipped.Newer, "skipped: written by a newer ackproxy")
-	printNounCountIfPositive(out, skipped.Expired, "skipped: expired, so the source topic no longer has it",
-		"skipped: expired, so the source topic no longer has them")
-	printNounCountIfPositive(out, skipped.Recreated,
-		"skipped: the source topic was recreated or truncated after it failed",
-		"skipped: the source topic was recreated or truncated after they failed")
-	printNounCountIfPositive(out, skipped.Timestamp,
-		"skipped: its timestamp suggests that the source topic was recreated "+
-			"(if a producer's clock is ahead instead, --ignore-timestamps replays it)",
-		"skipped: their timestamps suggest that the source topic was recreated "+
-			"(if a producer's clock is ahead instead, --ignore-timestamps replays them)")
-	printNounCountIfPositive(out, skipped.Uncertain, "skipped: its job may have finished",
-		"skipped: their jobs may have finished")
-	printCountIfPositive(out, skipped.OtherGroups, "skipped: other groups would repeat their work")
-	printCountIfPositive(out, skipped.NoGroup, "skipped: no group reads the topic --to")
-	printCountIfPositive(out, skipped.Behind,
-		"skipped: behind such a dead letter in its partition, which only a run with the history can pass")
+	for _, row := range []struct {
+		count int64
+		why   string
+	}{
+		{skipped.Hops, "the job has failed again after several replays. To replay it once more, add --max-hops 0"},
+		{skipped.NoPayload, noPayload},
+		{skipped.NoTopic, "the source topic does not exist. Create it, or name another topic with --to"},
+		{skipped.Refused, "the topic refuses the record. If the record is too large, raise the topic's max.message.bytes"},
+		{skipped.Superseded, "the topic is compacted, and the key has a newer value or was deleted. " +
+			"To replace that value, add --overwrite"},
+		{skipped.Newer, "a newer ackproxy has written the dead letter. Use that version"},
+		{skipped.Expired, "the record has expired in its source topic"},
+		{r.KnownExpired, "the record has expired in its source topic, as an earlier run has reported"},
+		{skipped.Recreated, "the source topic was recreated or truncated after the job failed"},
+		{skipped.Timestamp, "the record's timestamp suggests that the source topic was recreated. " +
+			"If only a producer's clock is ahead, add --ignore-timestamps"},
+		{r.NoRecord, "the offset has no record, but a transaction marker, or an aborted or compacted record"},
+		{skipped.Uncertain, "the job may have finished"},
+		{skipped.OtherGroups, "other groups would repeat their work"},
+		{skipped.NoGroup, "no group would receive the record from the topic that --to names"},
+	} {
+		printCountIfPositive(out, row.count, "skipped: "+row.why)
+	}
+}
+
+// uncertainAdvice explains the values of --include that need more than their name.
+var uncertainAdvice = map[string]string{
+	"delivery_limit": unconfirmedAdvice,
+	"no_history": "A redrive before 0.17.0 has read these dead letters without recording what it replayed. " +
+		"Most likely, it has replayed them.",
+	"interrupted": "An earlier redrive was interrupted while it sent these records. " +
+		"They would have expired in their topic by now, so it is not known which of them arrived.",
 }
 
 // printRetryCommands prints the commands that replay what the run has skipped for lack of a flag.
 func printRetryCommands(cmd *cobra.Command, r redrive.Result) {
 	args := cli.GivenFlags(cmd,
-		"topic", "records", "to", "filter", "include", "afresh", "group", "max-hops", "rate", "batch-records", "limit")
+		"topic", "records", "to", "filter", "include", "afresh", "max-hops", "rate", "batch-records", "limit")
 	for _, name := range []string{"overwrite", "ignore-timestamps", "ignore-groups", "dry-run"} {
 		if isSet, _ := cmd.Flags().GetBool(name); isSet {
 			args = append(args, "--"+name)
@@ -153,8 +154,10 @@ func printRetryCommands(cmd *cobra.Command, r redrive.Result) {
 	if len(r.UncertainCauses) > 0 {
 		added := append(cli.GivenFlags(cmd, "reread"),
 			suggest.Flag("--include", strings.Join(r.UncertainCauses, ","))...)
-		if r.Topic != "" && slices.Contains(r.UncertainCauses, "delivery_limit") {
-			cmd.PrintErrln(unconfirmedAdvice)
+		for _, cause := range r.UncertainCauses {
+			if advice := uncertainAdvice[cause]; advice != "" && r.Topic != "" {
+				cmd.PrintErrln(advice)
+			}
 		}
 		cmd.PrintErrln("The skipped jobs may have finished, or may still be delivered. " +
 			"To replay them anyway, so that finished jobs run again:")
@@ -175,6 +178,14 @@ func printRetryCommands(cmd *cobra.Command, r redrive.Result) {
 		added := append(cli.GivenFlags(cmd, "reread"), "--ignore-groups")
 		cmd.PrintErrln("To replay the skipped records anyway:")
 		cmd.PrintErrln("  " + suggestDLQCommand(cmd, "redrive", slices.Concat(args, added)...))
+	}
+	if r.Topic != "" && r.Unsettled() > 0 && !r.DryRun && !r.Limited {
+		discard := append(cli.GivenFlags(cmd, "topic", "filter"), "--dry-run")
+		if !cmd.Flags().Changed("filter") {
+			discard = append(discard, "--all")
+		}
+		cmd.PrintErrln("If the skipped jobs need not run, discard their dead letters. To preview that:")
+		cmd.PrintErrln("  " + suggestDLQCommand(cmd, "discard", discard...))
 	}
 }
 

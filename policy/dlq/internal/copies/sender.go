@@ -1,0 +1,204 @@
+// Package copies writes the copies of a history.Intent to their target: each once, without a transaction, and whichever
+// runs try it at the same time. Start with [Sender] and [Transfer].
+package copies
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/ackproxy/ackproxy/internal/kafka/kafkaread"
+	"github.com/ackproxy/ackproxy/policy/dlq/internal/history"
+	"github.com/ackproxy/ackproxy/policy/dlq/internal/produce"
+)
+
+// longPause is far below the time after which a broker forgets a producer id, and takes its sequence numbers again.
+const longPause = time.Minute
+
+// Transfer is what one run knows about the copies of an intent.
+type Transfer struct {
+	Intent *history.Intent
+	Topic  *kafkaread.Topic
+	Copies []Copy // one for each claim; those that have arrived may be empty
+
+	// Offsets has one for each copy that has arrived. -1: it is no longer in the target.
+	Offsets []int64
+	// Refusal says why the target will never take the next copy. Nobody can then send further ones.
+	Refusal error
+
+	sendsSingly bool // a batch was refused, and one of its records may be the cause
+	misses      int  // how often in a row the broker has expected another sequence number than the target shows
+}
+
+// IsComplete reports whether all copies have arrived.
+func (t *Transfer) IsComplete() bool { return len(t.Offsets) == len(t.Intent.Claims) }
+
+func (t *Transfer) isOver() bool { return t.IsComplete() || t.Refusal != nil || !t.Intent.MaySend() }
+
+// Sender keeps one batch in flight for each partition.
+type Sender struct {
+	Client       *kafkaread.Client
+	BatchRecords int
+	BatchBytes   int // of a batch with several records
+	// Renew is called before each round of requests. It makes sure that Intent.MaySend is recent.
+	Renew func(context.Context) error
+}
+
+// NewProducerID returns an id for intents. Its sequence numbers begin at 0 in each partition.
+func NewProducerID(ctx context.Context, client *kafkaread.Client) (id int64, err error) {
+	err = client.Retry(ctx, func() error {
+		response, err := kmsg.NewPtrInitProducerIDRequest().RequestWith(ctx, client)
+		if err != nil {
+			return err
+		}
+		id = response.ProducerID
+		return kerr.ErrorForCode(response.ErrorCode)
+	})
+	return id, err
+}
+
+// Send returns when each transfer is complete or refused, or its intent is revoked or finished by another run. The
+// transfers must be for different partitions of one topic.
+func (s *Sender) Send(ctx context.Context, transfers []*Transfer) error {
+	transfers = slices.Clone(transfers)
+	lastRound := time.Now().Round(0) // the monotonic clock stands still while a machine sleeps
+	for len(transfers) > 0 {
+		err := s.Client.Retry(ctx, func() error {
+			if time.Since(lastRound) > longPause {
+				if err := s.findAllArrived(ctx, transfers); err != nil {
+					return err
+				}
+			}
+			lastRound = time.Now().Round(0)
+
+			if err := s.Renew(ctx); err != nil {
+				return err
+			}
+			transfers = slices.DeleteFunc(transfers, (*Transfer).isOver)
+			return s.sendRound(ctx, transfers)
+		})
+		if err != nil {
+			return err
+		}
+		transfers = slices.DeleteFunc(transfers, (*Transfer).isOver)
+	}
+	return nil
+}
+
+// sentBatch is one attempt to write some copies.
+type sentBatch struct {
+	transfer   *Transfer
+	records    int
+	encoded    []byte
+	baseOffset int64
+	err        error
+}
+
+// sendRound sends the next batch of each transfer, in one request for each leader.
+func (s *Sender) sendRound(ctx context.Context, transfers []*Transfer) (err error) {
+	byLeader := map[int32][]*sentBatch{}
+	requestBytes := map[int32]int{}
+	for _, t := range transfers {
+		leader := t.Topic.Leaders[t.Intent.Partition]
+		if requestBytes[leader] >= MaxSharedBatchBytes {
+			continue
+		}
+		batch := s.nextBatch(t)
+		if requestBytes[leader] == 0 || requestBytes[leader]+len(batch.encoded) <= MaxSharedBatchBytes {
+			byLeader[leader] = append(byLeader[leader], batch)
+			requestBytes[leader] += len(batch.encoded)
+		}
+	}
+
+	var requests sync.WaitGroup
+	for leader, batches := range byLeader {
+		requests.Go(func() { s.produce(ctx, leader, batches) })
+	}
+	requests.Wait()
+
+	for _, batches := range byLeader {
+		for _, batch := range batches {
+			err = cmp.Or(err, s.applyResponse(ctx, batch))
+		}
+	}
+	if err != nil && ctx.Err() == nil {
+		return cmp.Or(s.Client.Refresh(ctx, transfers[0].Topic), err)
+	}
+	return err
+}
+
+func (s *Sender) nextBatch(t *Transfer) *sentBatch {
+	unsent := t.Copies[len(t.Offsets):]
+	var uncompressed []*kgo.Record
+	for _, c := range unsent[:min(len(unsent), s.BatchRecords)] {
+		if c.Codec != kgo.CodecNone || t.sendsSingly {
+			break
+		}
+		uncompressed = append(uncompressed, c.Record)
+	}
+
+	count := max(CountFittingInBatch(uncompressed, s.BatchBytes), 1)
+	sequence := t.Intent.FirstSequence + int32(len(t.Offsets))
+	return &sentBatch{transfer: t, records: count, encoded: encodeBatch(unsent[:count], t.Intent.ProducerID, sequence)}
+}
+
+// produce sets the result of each batch.
+func (s *Sender) produce(ctx context.Context, leader int32, batches []*sentBatch) {
+	target := batches[0].transfer.Topic
+	topic := kmsg.ProduceRequestTopic{Topic: target.Name, TopicID: target.ID}
+	for _, batch := range batches {
+		partition := kmsg.ProduceRequestTopicPartition{Partition: batch.transfer.Intent.Partition, Records: batch.encoded}
+		topic.Partitions = append(topic.Partitions, partition)
+		batch.err = kerr.LeaderNotAvailable
+	}
+	if leader < 0 {
+		return
+	}
+
+	request := kmsg.NewPtrProduceRequest()
+	request.Acks = -1
+	request.Topics = []kmsg.ProduceRequestTopic{topic}
+	response, err := request.RequestWith(ctx, s.Client.Broker(int(leader)))
+	for _, batch := range batches {
+		batch.err = cmp.Or(err, errMissingPartition)
+		if err != nil || len(response.Topics) != 1 {
+			continue
+		}
+		for _, partition := range response.Topics[0].Partitions {
+			if partition.Partition == batch.transfer.Intent.Partition {
+				batch.baseOffset = partition.BaseOffset
+				batch.err = kerr.ErrorForCode(partition.ErrorCode)
+			}
+		}
+	}
+}
+
+var errMissingPartition = errors.New("the response lacks the partition")
+
+func (s *Sender) applyResponse(ctx context.Context, batch *sentBatch) error {
+	t := batch.transfer
+	switch err := batch.err; {
+	case err == nil:
+		t.misses = 0
+		for i := range batch.records {
+			t.Offsets = append(t.Offsets, batch.baseOffset+int64(i))
+		}
+	case errors.Is(err, kerr.OutOfOrderSequenceNumber), errors.Is(err, kerr.DuplicateSequenceNumber):
+		return s.catchUp(ctx, t)
+	case produce.Refused(err) && batch.records > 1:
+		t.sendsSingly = true
+	case produce.Refused(err):
+		t.Refusal = err
+	default:
+		return fmt.Errorf("write to %s/%d: %w", t.Topic.Name, t.Intent.Partition, err)
+	}
+	return nil
+}
