@@ -36,6 +36,8 @@ type DiscardOptions struct {
 	Warn     func(string)            // may be nil
 	// Discarded is called for each record once its discard is written, or would be in a dry run. It may be nil.
 	Discarded func(Replay)
+	// TooLate is called at the end for each of these records that a redrive has sent, or begun to send. It may be nil.
+	TooLate func(Replay)
 }
 
 // DiscardResult says what Discard has done, or would do.
@@ -51,6 +53,8 @@ type DiscardResult struct {
 	Unreadable int64  `json:"unreadable"` // records that are not dead letters, or that a newer ackproxy has written
 	// Unchecked counts the filtered dead letters that may match, but lack the key or header that the filter needs.
 	Unchecked int64 `json:"unchecked"`
+	// TooLate counts the discarded dead letters whose record a redrive has sent all the same, or has begun to send.
+	TooLate int64 `json:"too_late"`
 }
 
 // Discard records in the history that the selected dead letters need no replay, unless they are closed already. That
@@ -97,14 +101,14 @@ type discarder struct {
 	onLetter, onState Filter
 	matching          []failure // they match onLetter, and their state is known at the end of the topic
 
-	unjudged int // discarded records that are unconfirmed for lack of a delivery limit
+	discarded []*failure // in matching
+	unjudged  int        // discarded records that are unconfirmed for lack of a delivery limit
 
 	unchecked []*deadLetter // dead letters whose record must be checked in the topic Reread
 }
 
 func (d *discarder) discardAll(ctx context.Context) (err error) {
-	d.client, err = kafkaread.NewClient(d.Client,
-		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.RecordDeliveryTimeout(kafkaread.Timeout))
+	d.client, err = kafkaread.NewClient(d.Client, historyProducerOptions()...)
 	if err != nil {
 		return err
 	}
@@ -129,7 +133,39 @@ func (d *discarder) discardAll(ctx context.Context) (err error) {
 		return err
 	}
 
-	return d.writePendingEntries(ctx)
+	if err := d.writePendingEntries(ctx); err != nil {
+		return err
+	}
+	return d.findLateDiscards(ctx)
+}
+
+// findLateDiscards reads the history up to the discards. A redrive obeys them only in the intents that come after them.
+func (d *discarder) findLateDiscards(ctx context.Context) error {
+	if len(d.discarded) == 0 {
+		return nil
+	}
+	if !d.DryRun {
+		err := d.history.readToEnd(ctx, true, func(entry *history.Entry) {
+			if entry.Kind == history.Replayed {
+				d.catalog.addHistoryEntry(entry)
+			}
+		})
+		if err != nil {
+			return err
+		}
+	}
+
+	for _, failure := range d.discarded {
+		dead := d.catalog.judge(*failure)
+		if dead.state() != stateReplayed && !d.history.isBeingReplayed(&dead.source) {
+			continue
+		}
+		d.result.TooLate++
+		if d.TooLate != nil {
+			d.TooLate(newReplay(&dead.source))
+		}
+	}
+	return nil
 }
 
 func (d *discarder) readHistory(ctx context.Context, deadLetters partitionSpans) (err error) {
@@ -156,7 +192,11 @@ func (d *discarder) readHistory(ctx context.Context, deadLetters partitionSpans)
 	if err := d.catalog.keepSourceTopicsOf(ctx, log, deadLetters); err != nil {
 		return err
 	}
-	return log.readToEnd(ctx, false, d.catalog.addHistoryEntry)
+	if err := log.readToEnd(ctx, false, d.catalog.addHistoryEntry); err != nil || !d.Filter.NeedsHistory() {
+		return err
+	}
+	_, err = d.catalog.loadOldPositions(ctx, d.client, d.Topic)
+	return err
 }
 
 func (d *discarder) addRecord(rec *kgo.Record) error {
@@ -187,11 +227,19 @@ func (d *discarder) discardMatchingLetters(ctx context.Context) error {
 		}
 	}
 
-	for _, failure := range d.matching {
-		if dead := d.catalog.judge(failure); d.onState.matchesDeadLetter(&dead, d.now) {
-			d.queueDiscardEntry(&dead)
-		} else {
+	for i, failure := range d.matching {
+		switch dead := d.catalog.judge(failure); {
+		case !d.onState.matchesDeadLetter(&dead, d.now):
 			d.result.Filtered++
+		case dead.state() == stateReplayed:
+			d.result.Replayed++
+		case dead.state() == stateDiscarded:
+			d.result.Duplicates++
+		case dead.state() == stateAccepted:
+			d.result.Accepted++
+		default:
+			d.queueDiscardEntry(&dead)
+			d.discarded = append(d.discarded, &d.matching[i])
 		}
 
 		if len(d.pending) >= maxRecordsPerRead {
@@ -204,17 +252,6 @@ func (d *discarder) discardMatchingLetters(ctx context.Context) error {
 }
 
 func (d *discarder) queueDiscardEntry(dead *deadLetter) {
-	switch dead.state() {
-	case stateReplayed:
-		d.result.Replayed++
-		return
-	case stateDiscarded:
-		d.result.Duplicates++
-		return
-	case stateAccepted:
-		d.result.Accepted++
-		return
-	}
 	if d.Filter.NeedsHistory() && dead.unconfirmed && d.catalog.limits.limitOf(dead.Group) == 0 {
 		d.unjudged++
 	}

@@ -35,7 +35,8 @@ func (e *PurgeRefusedError) Error() string {
 	lines := []string{english.Named("topic", e.Topic) + " was not purged:"}
 	if n := e.BeforeOldPosition; n > 0 {
 		lines = append(lines, fmt.Sprintf("A redrive that kept no history may have replayed %s, and only the offsets in "+
-			"this topic show that. First discard or replay what \"dlq inspect\" counts as unconfirmed.",
+			"this topic show that. First discard or replay these unconfirmed dead letters "+
+			"(a redrive needs \"--include no_history\").",
 			english.Count(n, "dead letter")))
 	}
 	if n := e.OtherRecords; n > 0 {
@@ -100,8 +101,8 @@ func (p *purger) checkTopic(ctx context.Context) error {
 
 func (p *purger) checkConsent(ctx context.Context) (err error) {
 	refusal := PurgeRefusedError{Topic: p.Topic}
-	for _, record := range p.allRecords() {
-		if record.isBeforeOldPosition && record.outcome == keepNotClosed {
+	for _, dead := range p.notClosedLetters() {
+		if dead.isBeforeOldPosition {
 			refusal.BeforeOldPosition++
 		}
 	}

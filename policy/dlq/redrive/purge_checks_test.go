@@ -26,7 +26,7 @@ func TestPurgeNeedsConsent(t *testing.T) {
 	r.put(dead(0, nil), dead(3, nil))
 	r.discard()
 	r.put(newer, &kgo.Record{Topic: "dlq.orders", Value: []byte("x")}, &kgo.Record{Topic: "dlq.orders", Value: []byte("x")})
-	for _, group := range []string{"archive", "alerts", groupPrefix + "dlq.orders", "console-consumer-1"} {
+	for _, group := range []string{"archive", "alerts", transactionalIDPrefix + "dlq.orders", "console-consumer-1"} {
 		commitOffset(t, r.client, group, "dlq.orders")
 	}
 	commitOffset(t, r.client, "billing", "orders")
@@ -178,4 +178,26 @@ func TestPurgeDoesNotCutRecordsThatItHasNotRead(t *testing.T) {
 		t.Errorf("got %v, want %v", err, errPartitionChanged)
 	}
 	r.wantStates("billing/0=discarded", "billing/1=open")
+}
+
+func TestPurgeRefusesUntilLettersBeforeAnOldPositionAreSettled(t *testing.T) {
+	t.Parallel()
+	r := newPurgeRig(t)
+	r.put(dead(0, nil), dead(3, nil), dead(6, nil))
+	r.discard("offset=0")
+	var position kadm.Offsets
+	position.AddOffset("dlq.orders", 0, 2, -1)
+	r.check(kadm.NewClient(r.client).CommitAllOffsets(t.Context(), transactionalIDPrefix+"dlq.orders", position))
+
+	o := r.options()
+	o.IgnoreGroups = true
+	_, err := Purge(t.Context(), o)
+	if refusal, _ := errors.AsType[*PurgeRefusedError](err); refusal == nil || refusal.BeforeOldPosition != 1 {
+		t.Fatalf("got %v, want a refusal for 1 dead letter", err)
+	}
+	r.wantStates("billing/0=discarded", "billing/3=unconfirmed", "billing/6=open")
+
+	r.discard("state=unconfirmed")
+	r.purge()
+	r.wantStates("billing/6=open")
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/internal/kafka/kafkaread"
 	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/policy/dlq/internal/copies"
 	"github.com/ackproxy/ackproxy/policy/dlq/letter"
 )
 
@@ -131,29 +132,29 @@ func (p *purger) moveRecords(ctx context.Context, partition *purgePartition, isW
 			return err
 		}
 
-		var copies []*kgo.Record
+		var moved []*kgo.Record
 		for _, rec := range fetched {
 			if record := wanted[rec.Offset]; record != nil {
 				delete(wanted, rec.Offset)
-				if copies, err = p.appendCopyIfKept(copies, record, rec); err != nil {
+				if moved, err = p.appendCopyIfKept(moved, record, rec); err != nil {
 					return err
 				}
 			}
 		}
-		if err := p.produce(ctx, copies); err != nil {
+		if err := p.produce(ctx, moved); err != nil {
 			return err
 		}
 	}
 	return p.checkRecordsWereCut(ctx, partition, wanted)
 }
 
-func (p *purger) appendCopyIfKept(copies []*kgo.Record, record *purgeRecord, rec *kgo.Record) ([]*kgo.Record, error) {
+func (p *purger) appendCopyIfKept(batch []*kgo.Record, record *purgeRecord, rec *kgo.Record) ([]*kgo.Record, error) {
 	again, dead := p.describeRecord(rec)
 	if again.recordIdentity != record.recordIdentity {
 		return nil, errPartitionChanged
 	}
 	if !record.outcome.isKept() {
-		return copies, nil
+		return batch, nil
 	}
 
 	moved := &kgo.Record{Topic: p.Topic, Partition: rec.Partition, Key: rec.Key, Value: rec.Value, Headers: rec.Headers}
@@ -163,7 +164,7 @@ func (p *purger) appendCopyIfKept(copies []*kgo.Record, record *purgeRecord, rec
 	if at := record.lastWrittenAt(); record.outcome == keepRecentNote && at.Before(p.now) {
 		moved.Timestamp = at // or frequent purges would keep it recent for ever
 	}
-	return append(copies, moved), nil
+	return append(batch, moved), nil
 }
 
 // checkRecordsWereCut accepts missing records if the partition now starts after them. Then retention has deleted them,
@@ -187,13 +188,13 @@ func (p *purger) checkRecordsWereCut(ctx context.Context, partition *purgePartit
 
 // produce writes one batch after the other, because the client's own limit is far above the topic's.
 func (p *purger) produce(ctx context.Context, records []*kgo.Record) error {
-	batchBytes := maxSharedBatchBytes
+	batchBytes := copies.MaxSharedBatchBytes
 	if limit, isKnown := topicBatchLimit(p.configs); isKnown {
 		batchBytes = min(batchBytes, limit)
 	}
 
 	for len(records) > 0 {
-		count := countFittingInBatch(records, batchBytes)
+		count := copies.CountFittingInBatch(records, batchBytes)
 		err := p.client.ProduceSync(ctx, records[:count]...).FirstErr()
 		if errors.Is(err, kerr.MessageTooLarge) {
 			return fmt.Errorf("%w (raise max.message.bytes of the topic)", err)

@@ -6,6 +6,7 @@ import (
 	"hash/maphash"
 	"iter"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/ackproxy/ackproxy/internal/kafka/kafkaread"
@@ -41,8 +42,6 @@ type purgeRecord struct {
 	payloadRank uint8
 	matches     bool // the filter, apart from the state
 	outcome     purgeOutcome
-
-	isBeforeOldPosition bool
 }
 
 // recordIdentity is equal for a record and its moved copies.
@@ -117,11 +116,20 @@ func (p *purger) readHistory(ctx context.Context, deadLetters partitionSpans) (e
 		return historyRequiredError("a purge", denied)
 	}
 
+	// A broker that is down hides its groups, and loadOldPositions would then miss their positions.
+	if _, err := kadm.NewClient(p.client.Client).ListGroups(ctx); isOutage(err) {
+		return fmt.Errorf("list the groups: %w", err)
+	}
+
 	p.catalog.trackReplays()
 	if err := p.catalog.keepSourceTopicsOf(ctx, log, deadLetters); err != nil {
 		return err
 	}
-	return log.readToEnd(ctx, false, p.catalog.addHistoryEntry)
+	if err := log.readToEnd(ctx, false, p.catalog.addHistoryEntry); err != nil {
+		return err
+	}
+	_, err = p.catalog.loadOldPositions(ctx, p.client, p.Topic)
+	return err
 }
 
 // describeRecord returns what a purge keeps of a record. dead is nil for kindOther.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"reflect"
 	"slices"
+	"sync"
 	"testing"
 	"time"
 
@@ -357,4 +358,50 @@ func TestOpenCounterFollowsAPurge(t *testing.T) {
 	wantOpen("after a kill")
 	purge.purge()
 	wantOpen("after the purge")
+}
+
+func TestFilterByAgeFindsMovedLettersBehindAYoungOne(t *testing.T) {
+	t.Parallel()
+	r := newPurgeRig(t)
+	r.put(dead(0, nil), dead(3, nil))
+	r.discard("offset=3")
+	o := r.options()
+	o.Confirm = func(PurgeResult) error {
+		r.put(dead(6, func(l *letter.Letter) { l.Time = time.Now() }))
+		return nil
+	}
+	_, err := Purge(t.Context(), o)
+	r.check(err)
+
+	r.replay("older=30m")
+	r.wantStates("billing/0=replayed", "billing/6=open")
+}
+
+func TestPurgeKeepsTheLettersOfAnUnfinishedReplay(t *testing.T) {
+	inVirtualTime(t, func(r *virtualRig) {
+		r.putLetters(0, 25, 3)
+		r.discard("offset.in=60,63,66,69,72")
+		r.killAfter(r.options(), 3)
+
+		result, err := Purge(r.t.Context(), PurgeOptions{Client: r.options().Client, Topic: "dlq.orders"})
+		if err != nil || result.Deleted != 5 || result.Moved != 20 {
+			r.t.Fatalf("got %+v, %v; want 5 deleted and 20 moved", result, err)
+		}
+		r.replay(r.options(), 17)
+		r.wantEachOnce("orders", 20)
+	})
+}
+
+func TestRedriveThatAPurgeOvertakesMissesNothing(t *testing.T) {
+	t.Parallel()
+	r := newPurgeRig(t)
+	putLetters(t, r.client, 33)
+	r.discard("offset.in=30,31,32")
+
+	purge := sync.OnceFunc(func() { r.purge() })
+	result, err := Run(t.Context(), Options{Client: r.opts, Topic: "dlq.orders", Scanning: func(int64, int64) { purge() }})
+	if err != nil || result.Redriven != 30 {
+		t.Errorf("got %+v, %v; want 30 replayed", result, err)
+	}
+	once(t, all(t, r.opts, "orders"), 30)
 }

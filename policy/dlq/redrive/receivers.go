@@ -166,8 +166,7 @@ func (r *redriver) findUnsubscribedGroups(dead *deadLetter) (groups []string) {
 	return withoutGroups(groups, r.IgnoredGroups)
 }
 
-// skipIfWrongGroupsReceive counts a dead letter as skipped if its record would reach the wrong groups, or none. It
-// keeps the committed offset there, so that the next run tries again.
+// skipIfWrongGroupsReceive counts a dead letter as skipped if its record would reach the wrong groups, or none.
 func (r *redriver) skipIfWrongGroupsReceive(counts *Result, dead *deadLetter, repeating []string) (isSkipped bool) {
 	if r.IgnoreGroups {
 		return false
@@ -175,10 +174,6 @@ func (r *redriver) skipIfWrongGroupsReceive(counts *Result, dead *deadLetter, re
 	repeating = withoutGroups(repeating, r.IgnoredGroups)
 
 	target := dead.source.Target
-	isFromDLQ := dead.record.Topic != "" // and not read from its source topic, which has no committed offsets
-	heldOffset, isHeld := r.heldOffsets[dead.record.Partition]
-	isBehindHeld := isFromDLQ && isHeld && dead.record.Offset > heldOffset
-
 	switch unsubscribed := r.findUnsubscribedGroups(dead); {
 	case len(repeating) > 0:
 		counts.Skipped.OtherGroups++
@@ -186,15 +181,10 @@ func (r *redriver) skipIfWrongGroupsReceive(counts *Result, dead *deadLetter, re
 	case len(unsubscribed) > 0:
 		counts.Skipped.NoGroup++
 		addGroups(&counts.UnsubscribedGroups, target, unsubscribed)
-	case isBehindHeld && r.historyDenied: // nothing would keep the next run from replaying it again
-		counts.Skipped.Behind++
 	default:
 		return false
 	}
 
-	if isFromDLQ && !isBehindHeld {
-		r.heldOffsets[dead.record.Partition] = dead.record.Offset
-	}
 	return true
 }
 

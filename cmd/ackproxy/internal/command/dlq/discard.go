@@ -36,6 +36,8 @@ The command deletes nothing: "dlq purge" does that. To replay discarded dead let
 "--include discarded" to "dlq redrive".
 
 A discard applies to a record in one group. Another group's dead letter of the record stays open.
+A running redrive skips discarded records, except those that it is already sending. The command
+names these.
 "dlq show" and "explain" print your user name and --note.
 
 Exit codes:
@@ -123,6 +125,12 @@ func runDiscard(cmd *cobra.Command, format cli.OutputFormat, o redrive.DiscardOp
 			named = append(named, discard)
 		}
 	}
+	var late []string
+	o.TooLate = func(record redrive.Replay) {
+		if len(late) < maxNamedDiscards {
+			late = append(late, formatSourceRecord(record.Topic, record.Partition, record.Offset))
+		}
+	}
 	result, err := redrive.Discard(ctx, o)
 	count.finishLine()
 
@@ -130,6 +138,10 @@ func runDiscard(cmd *cobra.Command, format cli.OutputFormat, o redrive.DiscardOp
 		err = cmp.Or(err, cli.WriteJSON(cmd.OutOrStdout(), result))
 	} else if err == nil || result.Read > 0 {
 		printDiscardResult(cmd.OutOrStdout(), result, named)
+	}
+
+	if result.TooLate > 0 {
+		o.Warn(describeLateDiscards(result.TooLate, late))
 	}
 
 	switch {
@@ -145,6 +157,14 @@ func runDiscard(cmd *cobra.Command, format cli.OutputFormat, o redrive.DiscardOp
 		o.Warn("the filter matches no dead letter")
 	}
 	return nil
+}
+
+func describeLateDiscards(count int64, named []string) string {
+	if more := count - int64(len(named)); more > 0 {
+		named = append(named, fmt.Sprint(more, " more"))
+	}
+	return fmt.Sprintf("a redrive has already begun to replay %s, so %s may run despite the discard: %s",
+		english.Count(count, "record"), english.OneOrMany(count, "its job", "their jobs"), english.JoinWithAnd(named))
 }
 
 func printDiscardResult(out io.Writer, result redrive.DiscardResult, named []redrive.Replay) {
