@@ -52,7 +52,8 @@ func (p *oldPositions) add(entry *history.Entry) bool {
 // addLetter notes the record of a dead letter at an offset of a dead-letter topic, so that its later dead letters are
 // unconfirmed too. Without the history, no run could replay a record that had no payload.
 func (p *oldPositions) addLetter(dead *deadLetter, at topicPartition, offset int64) {
-	if hasPayload := dead.source.Checksum != 0; hasPayload && offset < p.offsets[at] {
+	position, hasPosition := p.offsets[at]
+	if hasPayload := dead.source.Checksum != 0; hasPayload && hasPosition && offset < position {
 		p.records[hashSourceRecord(dead)] = true
 	}
 }

@@ -62,9 +62,8 @@ func (s scope) grantsForRole(role string) []grant {
 		allow("Read Write DescribeConfigs", "topic", s.topics, "search and replay records")
 		allow("Read DescribeConfigs", "topic", s.dlqTopics, "view dead letters")
 		allow("Create Write Read DescribeConfigs", "topic", history, "record replays and discards")
-		allow("Read", "group", redrives, "commit the offsets of a redrive")
-		allow("Write", "transactional-id", redrives, "replay in transactions")
-		allow("Describe", "group", []string{"*"}, "keep a replay from repeating the work of other groups")
+		allow("Write", "transactional-id", redrives, "decide between concurrent redrives")
+		allow("Describe", "group", []string{"*"}, "pace a replay, and keep it from repeating the work of other groups")
 	}
 
 	if role != roleProxy {
