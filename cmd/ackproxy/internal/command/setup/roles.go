@@ -66,9 +66,8 @@ func (s scope) grantsForRole(role string) []grant {
 			allow("Write Delete", "topic", s.dlqTopics, "with --purge: delete dead letters for good")
 		}
 		allow("Create Write Read DescribeConfigs", "topic", history, "record replays and discards")
-		allow("Read", "group", redrives, "commit the offsets of a redrive")
-		allow("Write", "transactional-id", redrives, "replay in transactions")
-		allow("Describe", "group", []string{"*"}, "keep a replay from repeating the work of other groups")
+		allow("Write", "transactional-id", redrives, "decide between concurrent redrives")
+		allow("Describe", "group", []string{"*"}, "pace a replay, and keep it from repeating the work of other groups")
 	}
 
 	if role != roleProxy {
