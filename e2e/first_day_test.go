@@ -160,6 +160,12 @@ func followFirstDay(t *testing.T, existing existingACLs, login loginFunc) {
 	withoutAdvice("ackproxy dlq redrive"+operator, " 1 replayed")
 	f.read("orders", 3)
 	withoutAdvice("ackproxy validate --online --from kafka:ackproxy.audit --dlq-prefix dlq. --command-config operator.properties")
+	if existing.protectsOrders {
+		shell("! ackproxy dlq purge --yes"+operator, "lacks Write and Delete")
+		shell("ackproxy acls --role operator --purge --principal shop-operator --topic orders --group billing " +
+			"--user-config operator.properties --command-config admin.properties | grep Delete | bash -e")
+	}
+	withoutAdvice("ackproxy dlq purge -c ackproxy.yaml --yes"+operator, "Deleted 2 dead letters")
 	withoutAdvice("ACKPROXY_AUDIT_EXTRA_SINK='{type: kafka, topic: ackproxy.audit}' ackproxy validate --online -c ackproxy.yaml")
 	if log := f.proxy.Logs(1000); advisesRights.MatchString(log) {
 		t.Errorf("want no missing right in the proxy's log, got\n%s", log)
