@@ -10,7 +10,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ackproxy/ackproxy/internal/settings"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/dlq/letter"
 )
@@ -74,9 +73,10 @@ func Keys() []string {
 
 // ParseFilter reads conditions of the form key=value. A dead letter must meet all of them. Text values are patterns
 // with *, ? and [a-z], and must match the whole text. template takes a Row.Template, and state a Letter.State. older and
-// newer take a duration such as 90m or 36h, counted from when the record was dead-lettered. key.in=a,b takes several values,
-// as a line of CSV, of which one must match. header.NAME matches the value of any header with that name. key!=value
-// selects what key=value does not select. Conditions that no dead letter can meet are an error. All errors are joined.
+// newer take a duration such as 90m or a time such as 2026-01-15T09:30, and compare when the record was dead-lettered.
+// key.in=a,b takes several values, as a line of CSV, of which one must match. header.NAME matches the value of any
+// header with that name. key!=value selects what key=value does not select. Conditions that no dead letter can meet are
+// an error. All errors are joined.
 func ParseFilter(conditions []string) (Filter, error) {
 	var f Filter
 	var errs []error
@@ -108,14 +108,18 @@ func parseTerm(text string) (filterTerm, error) {
 
 	key, negated := strings.CutSuffix(key, "!")
 	key, isList := strings.CutSuffix(key, ".in")
-	t := filterTerm{text: text, key: key, values: []string{value}, older: key == "older", negated: negated}
+	t := filterTerm{text: text, key: key, values: []string{value}, negated: negated}
+	if key == "older" {
+		limit, _ := parseAgeLimit(value) // parseValueMatcher reports the error
+		t.older = limit.at.IsZero()      // no dead letter ever grows older than a fixed time
+	}
 	if negated && (key == "older" || key == "newer") {
 		return t, errors.New("an age cannot be negated (older= and newer= are opposites)")
 	}
 
 	if isList {
 		if key == "older" || key == "newer" {
-			return t, fmt.Errorf("%s takes one duration (write %[1]s=12h)", key)
+			return t, fmt.Errorf("%s takes one age or time (write %[1]s=12h)", key)
 		}
 
 		reader := csv.NewReader(strings.NewReader(value))
@@ -211,13 +215,13 @@ func parseValueMatcher(key, value string) (matcher, error) {
 		return nil, fmt.Errorf("there is no key %q (write one of %s)", key, strings.Join(Keys(), ", "))
 	}
 
-	d, err := settings.ParseDuration(value)
+	limit, err := parseAgeLimit(value)
 	if err != nil {
 		return nil, err
 	}
 
 	return func(dead *deadLetter, now time.Time) bool {
-		return !dead.Time.IsZero() && (now.Sub(dead.Time) >= d) == (key == "older")
+		return !dead.Time.IsZero() && limit.isOlder(dead.Time, now) == (key == "older")
 	}, nil
 }
 

@@ -3,14 +3,12 @@ package redrive
 import (
 	"errors"
 	"fmt"
-	"math"
 	"path"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
-	"github.com/ackproxy/ackproxy/internal/settings"
 	"github.com/ackproxy/ackproxy/policy/dlq/letter"
 )
 
@@ -118,21 +116,19 @@ func literalPrefixAndSuffix(pattern string) (prefix, suffix string) {
 
 // checkAgeRangeNotEmpty refuses an empty range of ages.
 func (f Filter) checkAgeRangeNotEmpty() error {
-	var older time.Duration
-	newer := time.Duration(math.MaxInt64)
-	for _, t := range f.terms {
-		age, _ := settings.ParseDuration(t.values[0]) // parseValueMatcher has checked those that count
-		switch t.key {
-		case "older":
-			older = max(older, age)
-		case "newer":
-			newer = min(newer, age)
-		}
+	now := time.Now()
+	cutoff := func(t filterTerm) time.Time {
+		limit, _ := parseAgeLimit(t.values[0]) // parseValueMatcher has checked it
+		return limit.cutoff(now)
 	}
 
-	if older >= newer {
-		return fmt.Errorf("no dead letter can be older than %s and newer than %s (give newer the longer time)",
-			settings.FormatDuration(older), settings.FormatDuration(newer))
+	for _, older := range f.terms {
+		for _, newer := range f.terms {
+			if older.key == "older" && newer.key == "newer" && !cutoff(newer).Before(cutoff(older)) {
+				return fmt.Errorf("no dead letter can be older than %s and newer than %s "+
+					"(give newer the longer time, or the earlier date)", older.values[0], newer.values[0])
+			}
+		}
 	}
 	return nil
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/internal/settings"
+	"github.com/ackproxy/ackproxy/internal/util/timetext"
 )
 
 // Since is the value of --since: an age, or a time. It implements pflag.Value.
@@ -32,20 +33,9 @@ func (s *Since) Set(text string) error {
 		return nil
 	}
 
-	for _, layout := range []string{time.TimeOnly, "15:04"} {
-		if at, err := time.ParseInLocation(time.DateOnly+" "+layout, now.Format(time.DateOnly)+" "+text,
-			time.Local); err == nil {
-			s.Time = at
-			return nil
-		}
-	}
-
-	for _, layout := range []string{time.RFC3339, time.DateTime, time.DateOnly, "2006-01-02T15:04:05",
-		"2006-01-02T15:04", "2006-01-02 15:04"} {
-		if at, err := time.ParseInLocation(layout, text, time.Local); err == nil {
-			s.Time = at
-			return nil
-		}
+	if at, isTime := timetext.Parse(text, now); isTime {
+		s.Time = at
+		return nil
 	}
 	return errors.New("write an age such as 90m or 7d, or a time such as 2026-01-15T09:30")
 }
