@@ -26,6 +26,7 @@ type indexKey [4]uint32
 // recordState is what a run knows about a source record.
 type recordState struct {
 	topicID, checksum uint32 // 0: not known
+	value             uint32 // for the owner of the index, which so needs no second map
 	groupBits         uint16 // a bit for each group that has a dead letter; see failedGroups
 	selectedGroupBits uint16 // a bit for each group whose dead letter the run has selected
 	payloadRank       uint8  // rank of the fullest dead letter

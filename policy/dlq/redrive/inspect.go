@@ -5,10 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"hash/maphash"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -70,6 +68,9 @@ type Row struct {
 	OldestOpen time.Time `json:"oldest_open,omitzero"` // when the oldest of these records was dead-lettered
 	// OldestOpenWritten is the earliest Kafka timestamp of these dead letters, from which retention counts.
 	OldestOpenWritten time.Time `json:"-"`
+
+	// Records counts each record once, unlike the numbers of dead letters above.
+	Records RecordCounts `json:"records"`
 }
 
 // Letter is one dead letter.
@@ -119,211 +120,13 @@ type Letter struct {
 	// Copies has the records that replays have written, as TOPIC/PARTITION/OFFSET, separated by commas.
 	Copies string `json:"copies,omitempty"`
 
-	source    history.Entry
-	writtenAt time.Time
-}
+	// ReplayedAt is the time of the latest replay, and DiscardedAt that of the latest discard. Zero: not known.
+	ReplayedAt  time.Time `json:"replayed_at,omitzero"`
+	DiscardedAt time.Time `json:"discarded_at,omitzero"`
 
-// Summary counts dead letters.
-type Summary struct {
-	Others int // records that are not dead letters
-	rows   map[Row]*rowTotals
-
-	openRecords *recordIndex // with the group and the place as the target
-	// bareRows has the rows of dead letters whose payload is unavailable, because a whole one may follow.
-	bareRows map[failureKey]*rowTotals
-
-	message, template string // cached from the latest dead letter, because the next often has the same message
-}
-
-// failureKey is a hash of what a dead letter without payload shares with its whole copy.
-type failureKey uint64
-
-func (l *Letter) failureKey() failureKey {
-	return failureKey(maphash.Comparable(idSeed, struct {
-		dlq, id  string
-		failedAt int64
-	}{dlq: l.DLQ, id: l.ID, failedAt: l.Time.UnixMilli()}))
-}
-
-// maxRows is the number of rows from which on a new template gets no row of its own. Messages can contain any text.
-const maxRows = 1000
-
-type rowTotals struct {
-	Row
-	ids map[uint64]struct{} // hashes of the ids, because there may be millions; a collision makes the count one too low
-}
-
-var idSeed = maphash.MakeSeed()
-
-// Add counts a record from a dead-letter topic, or an entry from a spool.
-func (s *Summary) Add(r Letter, isDeadLetter bool) {
-	if !isDeadLetter {
-		s.Others++
-		return
-	}
-	if s.rows == nil {
-		s.rows = make(map[Row]*rowTotals)
-		s.openRecords = newRecordIndex()
-		s.bareRows = map[failureKey]*rowTotals{}
-	}
-
-	key := Row{
-		DLQ:     r.DLQ,
-		Where:   r.Where,
-		Cluster: r.Cluster,
-		Refused: r.Refused,
-		Topic:   r.Topic,
-		Group:   r.Group,
-		Reason:  r.Reason,
-		Payload: r.Payload,
-	}
-
-	if r.Message != s.message {
-		s.message, s.template = r.Message, messageTemplate(r.Message)
-	}
-
-	key.Template = s.template
-	if s.rows[key] == nil && len(s.rows) >= maxRows {
-		key.Template = ""
-		key.Mixed = true
-	}
-
-	totals := s.rows[key]
-	if totals == nil {
-		totals = &rowTotals{Row: key, ids: make(map[uint64]struct{})}
-		totals.Oldest = r.Time
-		totals.Newest = r.Time
-		s.rows[key] = totals
-	}
-
-	if bare := s.takeBareRow(&r, totals); bare != nil { // the whole dead letter takes its place
-		bare.count(&r, -1)
-		bare.removeID(r.ID)
-		if r.IsOpen() && bare.Open > 0 {
-			bare.Open--
-			totals.addRecord(&r)
-		} else if r.IsUnconfirmed() && bare.Unconfirmed > 0 {
-			bare.Unconfirmed--
-			totals.addRecord(&r)
-		}
-	}
-	totals.count(&r, 1)
-	s.countIfOpen(&r, totals)
-
-	if r.ReturnedTo != "" {
-		topics := strings.Split(strings.TrimPrefix(totals.ReturnedTo+","+r.ReturnedTo, ","), ",")
-		slices.Sort(topics)
-		totals.ReturnedTo = strings.Join(slices.Compact(topics), ",")
-	}
-
-	before := len(totals.ids)
-	if r.ID != "" {
-		totals.ids[maphash.String(idSeed, r.ID)] = struct{}{}
-	}
-	if r.ID == "" || len(totals.ids) > before {
-		totals.IDs++
-	}
-
-	totals.Bytes += int64(max(r.KeyBytes, 0) + max(r.ValueBytes, 0))
-	totals.MaxHops = max(totals.MaxHops, r.Hops)
-	if r.Time.Before(totals.Oldest) {
-		totals.Oldest = r.Time
-	}
-	if r.Time.After(totals.Newest) {
-		totals.Newest = r.Time
-	}
-}
-
-// takeBareRow returns the row of the dead letter without payload that l completes, or nil. totals is the row of l.
-func (s *Summary) takeBareRow(l *Letter, totals *rowTotals) *rowTotals {
-	if l.ID == "" || l.Where != InTopic {
-		return nil
-	}
-	if l.Payload == string(letter.Unavailable) {
-		s.bareRows[l.failureKey()] = totals
-		return nil
-	}
-	if len(s.bareRows) == 0 {
-		return nil
-	}
-
-	bare := s.bareRows[l.failureKey()]
-	delete(s.bareRows, l.failureKey())
-	return bare
-}
-
-// count adds n times a dead letter to the counts that follow from its state.
-func (t *rowTotals) count(l *Letter, n int) {
-	t.Letters += n
-	if l.Accepted {
-		t.Accepted += n
-	}
-	if l.Discarded {
-		t.Discarded += n
-	}
-	if l.AcceptedLate {
-		t.AcceptedLate += n
-	}
-	if l.ReturnedTo != "" {
-		t.Returned += n
-	}
-	if l.Uncertain && !l.Accepted && !l.Discarded && l.ReturnedTo == "" {
-		t.Uncertain += n
-	}
-}
-
-func (t *rowTotals) removeID(id string) {
-	before := len(t.ids)
-	delete(t.ids, maphash.String(idSeed, id))
-	t.IDs -= before - len(t.ids)
-}
-
-// addRecord counts a record that is not closed.
-func (t *rowTotals) addRecord(l *Letter) {
-	if l.IsUnconfirmed() {
-		t.Unconfirmed++
-		return
-	}
-	t.Open++
-	t.OldestOpen = earlier(t.OldestOpen, l.Time)
-	t.OldestOpenWritten = earlier(t.OldestOpenWritten, l.writtenAt)
-}
-
-// countIfOpen takes a dead letter in a spool for open, because nobody can replay or discard it yet.
-func (s *Summary) countIfOpen(l *Letter, totals *rowTotals) {
-	if l.State == "" && l.Where != InSpool {
-		totals.Open = -1
-		return
-	}
-	if l.Where != InSpool && !l.IsOpen() && !l.IsUnconfirmed() {
-		return
-	}
-
-	record := l.source
-	record.Target = string(l.Where) + " " + l.Group
-	if _, isNew := s.openRecords.add(&record); isNew {
-		totals.addRecord(l)
-	}
-}
-
-// Rows returns the counts. The row with the most dead letters comes first.
-func (s *Summary) Rows() []Row {
-	var rows []Row
-	for _, t := range s.rows {
-		if t.Open == 0 {
-			t.OldestOpen, t.OldestOpenWritten = time.Time{}, time.Time{}
-		}
-		if t.Letters > 0 {
-			rows = append(rows, t.Row)
-		}
-	}
-	slices.SortFunc(rows, func(a, b Row) int {
-		return cmp.Or(cmp.Compare(b.Letters, a.Letters), cmp.Compare(a.DLQ, b.DLQ), cmp.Compare(b.Where, a.Where),
-			cmp.Compare(a.Cluster, b.Cluster),
-			cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Group, b.Group),
-			cmp.Compare(a.Reason, b.Reason), cmp.Compare(a.Payload, b.Payload), cmp.Compare(a.Template, b.Template))
-	})
-	return rows
+	source       history.Entry
+	writtenAt    time.Time
+	isLimitKnown bool // the reader knows the group's delivery limit; set only if the dead letter is uncertain
 }
 
 // Inspect reads a record from a dead-letter topic. chosen reports whether the filter selects it. Records that are not

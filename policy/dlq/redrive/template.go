@@ -12,6 +12,8 @@ const (
 	placeholder = "<*>"
 	// maxTemplateRunes cuts off stack traces and quoted payloads.
 	maxTemplateRunes = 200
+	// maxMessageBytes keeps the work small. Ids shrink, so it is more than a template may have.
+	maxMessageBytes = 8 * maxTemplateRunes
 )
 
 var (
@@ -26,13 +28,12 @@ var (
 // messageTemplate returns a message with its numbers and ids replaced by a placeholder, so that the messages of one
 // failure are equal. The result is one line of printable text.
 func messageTemplate(message string) string {
-	const maxBytes = 8 * maxTemplateRunes // keeps the work small; ids shrink, so it is more than the result may have
 	text := strings.Map(func(r rune) rune {
 		if strconv.IsPrint(r) && r != unicode.ReplacementChar {
 			return r
 		}
 		return ' '
-	}, message[:min(len(message), maxBytes)])
+	}, message[:min(len(message), maxMessageBytes)])
 
 	text = strings.Join(strings.Fields(text), " ")
 	if strings.ContainsAny(text, "-@") {
@@ -71,4 +72,33 @@ func looksLikeNumberOrID(w string) bool {
 		}
 	}
 	return len(w) >= minRandom && capitals < len(w) && 3*capitals > len(w)
+}
+
+// templateCache spares the regular expressions for messages that differ only in their digits. The zero value is empty.
+type templateCache struct {
+	byShape map[string]string
+	shape   []byte // the latest message, with 0 for each digit
+}
+
+// maxCachedTemplates bounds the memory for messages that all differ.
+const maxCachedTemplates = 1000
+
+// templateOf returns messageTemplate(message), which treats all digits alike, and keeps none.
+func (c *templateCache) templateOf(message string) string {
+	c.shape = append(c.shape[:0], message[:min(len(message), maxMessageBytes)]...)
+	for i, b := range c.shape {
+		if '0' <= b && b <= '9' {
+			c.shape[i] = '0'
+		}
+	}
+
+	template, isCached := c.byShape[string(c.shape)]
+	if !isCached {
+		if c.byShape == nil || len(c.byShape) == maxCachedTemplates {
+			c.byShape = map[string]string{}
+		}
+		template = messageTemplate(message)
+		c.byShape[string(c.shape)] = template
+	}
+	return template
 }

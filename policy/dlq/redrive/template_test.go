@@ -7,9 +7,11 @@ import (
 
 func TestTemplate(t *testing.T) {
 	t.Parallel()
+	var cache templateCache
 	for want, messages := range map[string][]string{
 		"cannot parse payment <*>: unknown field vat_id": {"cannot parse payment 7: unknown field vat_id",
-			"cannot parse payment 4711: unknown field vat_id"},
+			"cannot parse payment 4711: unknown field vat_id", "cannot parse payment 8: unknown field vat_id"},
+		"cannot parse payment x: unknown field vat_id": {"cannot parse payment x: unknown field vat_id"},
 		"no order <*>": {"no order 3f2504e0-4f89-11d3-9a0c-0305e82c3301",
 			"no order abcdefab-cdef-abcd-efab-cdefabcdefab", "no order ORD4711",
 			"no order 01ARZ3NDEKTSV4RRFFQ69G5FAV", "no order deadbeef", "no order -12.50",
@@ -24,6 +26,9 @@ func TestTemplate(t *testing.T) {
 		for _, message := range messages {
 			if got := messageTemplate(message); got != want {
 				t.Errorf("%q becomes %q, want %q", message, got, want)
+			}
+			if got := cache.templateOf(message); got != want {
+				t.Errorf("%q becomes %q in the cache, want %q", message, got, want)
 			}
 		}
 	}

@@ -1,0 +1,245 @@
+package redrive
+
+import (
+	"cmp"
+	"hash/maphash"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ackproxy/ackproxy/policy/dlq/letter"
+)
+
+// Summary counts dead letters, and their records.
+type Summary struct {
+	Others int // records that are not dead letters
+
+	rows      []*rowTotals
+	rowsByKey map[rowKey]*rowTotals
+	// records has the group as the target. Its value is the number of the row times urgencyCount, plus the urgency.
+	records *recordIndex
+	// bareRows has the rows of dead letters whose payload is unavailable, because a whole one may follow.
+	bareRows  map[failureKey]*rowTotals
+	templates templateCache
+}
+
+// rowKey has the properties that the dead letters of a Row share.
+type rowKey struct {
+	where                                                 Where
+	dlq, cluster, topic, group, reason, payload, template string
+	isRefused, isMixed                                    bool
+}
+
+// failureKey is a hash of what a dead letter without payload shares with its whole copy.
+type failureKey uint64
+
+func (l *Letter) failureKey() failureKey {
+	return failureKey(maphash.Comparable(idSeed, struct {
+		dlq, id  string
+		failedAt int64
+	}{dlq: l.DLQ, id: l.ID, failedAt: l.Time.UnixMilli()}))
+}
+
+// maxRows is the number of rows from which on a new template gets no row of its own. Messages can contain any text.
+const maxRows = 1000
+
+type rowTotals struct {
+	Row
+	number         uint32 // in Summary.rows
+	records        [urgencyCount]int
+	isStateUnknown bool // of one of its dead letters, even if the record counts in another row
+
+	ids map[uint64]struct{} // hashes of the ids, because there may be millions; a collision makes the count one too low
+}
+
+var idSeed = maphash.MakeSeed()
+
+// Add counts a record from a dead-letter topic, or an entry from a spool.
+func (s *Summary) Add(l Letter, isDeadLetter bool) {
+	if !isDeadLetter {
+		s.Others++
+		return
+	}
+	if s.rowsByKey == nil {
+		s.rowsByKey = map[rowKey]*rowTotals{}
+		s.records = newRecordIndex()
+		s.bareRows = map[failureKey]*rowTotals{}
+	}
+
+	row := s.findOrAddRow(&l)
+	bare := s.takeBareRow(&l, row)
+	if bare != nil { // the whole dead letter takes its place
+		bare.count(&l, -1)
+		bare.removeID(l.ID)
+	}
+	row.addLetter(&l)
+	s.countRecord(&l, row, bare)
+}
+
+func (s *Summary) findOrAddRow(l *Letter) *rowTotals {
+	key := rowKey{
+		dlq:       l.DLQ,
+		where:     l.Where,
+		cluster:   l.Cluster,
+		isRefused: l.Refused,
+		topic:     l.Topic,
+		group:     l.Group,
+		reason:    l.Reason,
+		payload:   l.Payload,
+		template:  s.templates.templateOf(l.Message),
+	}
+
+	row := s.rowsByKey[key]
+	if row == nil && len(s.rows) >= maxRows {
+		key.template = ""
+		key.isMixed = true
+		row = s.rowsByKey[key]
+	}
+	if row != nil {
+		return row
+	}
+
+	row = &rowTotals{number: uint32(len(s.rows)), ids: map[uint64]struct{}{}, Row: Row{
+		DLQ:      l.DLQ,
+		Where:    l.Where,
+		Cluster:  l.Cluster,
+		Refused:  l.Refused,
+		Topic:    l.Topic,
+		Group:    l.Group,
+		Reason:   l.Reason,
+		Payload:  l.Payload,
+		Template: key.template,
+		Mixed:    key.isMixed,
+		Oldest:   l.Time,
+		Newest:   l.Time,
+	}}
+	s.rows = append(s.rows, row)
+	s.rowsByKey[key] = row
+	return row
+}
+
+// takeBareRow returns the row of the dead letter without payload that l completes, or nil. row is the row of l.
+func (s *Summary) takeBareRow(l *Letter, row *rowTotals) *rowTotals {
+	if l.ID == "" || l.Where != InTopic {
+		return nil
+	}
+	if l.Payload == string(letter.Unavailable) {
+		s.bareRows[l.failureKey()] = row
+		return nil
+	}
+	if len(s.bareRows) == 0 {
+		return nil
+	}
+
+	bare := s.bareRows[l.failureKey()]
+	delete(s.bareRows, l.failureKey())
+	return bare
+}
+
+// countRecord counts the record of a dead letter in row, unless an earlier dead letter is as urgent. bare is the row
+// that the dead letter has left, or nil.
+func (s *Summary) countRecord(l *Letter, row, bare *rowTotals) {
+	source := l.source
+	source.Target = l.Group
+	key, state, isCounted := s.records.lookupState(&source)
+
+	current := l.urgency()
+	row.isStateUnknown = row.isStateUnknown || current == urgencyUnknown
+	if isCounted {
+		countedIn, counted := s.rows[state.value/uint32(urgencyCount)], urgency(state.value)%urgencyCount
+		if countedIn != bare && counted >= current {
+			s.records.states[key] = state // the dead letter may have added to the record's identity
+			return
+		}
+		countedIn.records[counted]--
+		current = max(current, counted)
+	}
+
+	state.value = row.number*uint32(urgencyCount) + uint32(current)
+	s.records.states[key] = state
+	row.records[current]++
+	if current.isOpen() {
+		row.OldestOpen = earlier(row.OldestOpen, l.Time)
+		row.OldestOpenWritten = earlier(row.OldestOpenWritten, l.writtenAt)
+	}
+}
+
+func (t *rowTotals) addLetter(l *Letter) {
+	t.count(l, 1)
+	if l.ReturnedTo != "" && l.ReturnedTo != t.ReturnedTo {
+		topics := strings.Split(strings.TrimPrefix(t.ReturnedTo+","+l.ReturnedTo, ","), ",")
+		slices.Sort(topics)
+		t.ReturnedTo = strings.Join(slices.Compact(topics), ",")
+	}
+
+	before := len(t.ids)
+	if l.ID != "" {
+		t.ids[maphash.String(idSeed, l.ID)] = struct{}{}
+	}
+	if l.ID == "" || len(t.ids) > before {
+		t.IDs++
+	}
+
+	t.Bytes += int64(max(l.KeyBytes, 0) + max(l.ValueBytes, 0))
+	t.MaxHops = max(t.MaxHops, l.Hops)
+	if l.Time.Before(t.Oldest) {
+		t.Oldest = l.Time
+	}
+	if l.Time.After(t.Newest) {
+		t.Newest = l.Time
+	}
+}
+
+// count adds n times a dead letter to the counts that follow from its state.
+func (t *rowTotals) count(l *Letter, n int) {
+	t.Letters += n
+	if l.Accepted {
+		t.Accepted += n
+	}
+	if l.Discarded {
+		t.Discarded += n
+	}
+	if l.AcceptedLate {
+		t.AcceptedLate += n
+	}
+	if l.ReturnedTo != "" {
+		t.Returned += n
+	}
+	if l.Uncertain && !l.Accepted && !l.Discarded && l.ReturnedTo == "" {
+		t.Uncertain += n
+	}
+}
+
+func (t *rowTotals) removeID(id string) {
+	before := len(t.ids)
+	delete(t.ids, maphash.String(idSeed, id))
+	t.IDs -= before - len(t.ids)
+}
+
+// Rows returns the counts. The row with the most dead letters comes first.
+func (s *Summary) Rows() []Row {
+	var rows []Row
+	for _, t := range s.rows {
+		row := t.Row
+		row.Records = newRecordCounts(t.records)
+		row.Open = row.Records.Open
+		row.Unconfirmed = row.Records.Unconfirmed
+		if row.Open == 0 {
+			row.OldestOpen, row.OldestOpenWritten = time.Time{}, time.Time{}
+		}
+		if t.isStateUnknown {
+			row.Open = -1
+		}
+		if row.Letters > 0 {
+			rows = append(rows, row)
+		}
+	}
+
+	slices.SortFunc(rows, func(a, b Row) int {
+		return cmp.Or(cmp.Compare(b.Letters, a.Letters), cmp.Compare(a.DLQ, b.DLQ), cmp.Compare(b.Where, a.Where),
+			cmp.Compare(a.Cluster, b.Cluster),
+			cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Group, b.Group),
+			cmp.Compare(a.Reason, b.Reason), cmp.Compare(a.Payload, b.Payload), cmp.Compare(a.Template, b.Template))
+	})
+	return rows
+}
