@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"github.com/klauspost/compress/gzip"
+	"github.com/klauspost/compress/s2"
 	"github.com/klauspost/compress/zstd"
 	"github.com/pierrec/lz4/v4"
 )
@@ -69,7 +70,7 @@ func (b *Bounded) Records(p []byte, codec int16) (records []byte, err error) {
 			records, err = b.readAllWithinLimit(z)
 		}
 	case Snappy:
-		records, err = b.readAllWithinLimit(newSnappyReader(p, b.limit))
+		records, err = b.decodeSnappy(p)
 	case Lz4:
 		records, err = b.readAllWithinLimit(lz4.NewReader(bytes.NewReader(p)))
 	case Zstd:
@@ -87,6 +88,20 @@ func (b *Bounded) Records(p []byte, codec int16) (records []byte, err error) {
 		return nil, fmt.Errorf("decompress: %w", err)
 	}
 	return records, nil
+}
+
+// decodeSnappy copies nothing if the batch is one block, which states its size.
+func (b *Bounded) decodeSnappy(p []byte) ([]byte, error) {
+	blocks := newSnappyReader(p, b.limit)
+	if blocks.framed || len(p) == 0 {
+		return b.readAllWithinLimit(blocks)
+	}
+
+	block, _, err := blocks.nextBlock()
+	if err != nil {
+		return nil, err
+	}
+	return s2.Decode(nil, block)
 }
 
 func (b *Bounded) readAllWithinLimit(r io.Reader) ([]byte, error) {

@@ -51,11 +51,11 @@ func Read(headers []policy.RecordHeader) (info Info, isDeadLetter bool) {
 	inherited := hasInheritedID(headers)
 	for _, h := range headers[firstAddedHeaderIndex(headers):] {
 		isOutdated := inherited && h.Key != HeaderHops && strings.HasPrefix(h.Key, "ackproxy.")
-		if isDeadLetterHeader(h.Key) && !isOutdated {
-			isDeadLetter = true
+		if !isOutdated {
+			isDeadLetter = isDeadLetter || isDeadLetterHeader(h.Key)
 			info.parseProfileHeader(h.Key, h.Value)
-			info.parseAckproxyHeader(h.Key, string(h.Value))
-			info.parseClientHeader(h.Key, string(h.Value))
+			info.parseAckproxyHeader(h.Key, h.Value)
+			info.parseClientHeader(h.Key, h.Value)
 		}
 	}
 
@@ -134,16 +134,16 @@ func Redriven(headers []policy.RecordHeader, info *Info) []policy.RecordHeader {
 		policy.RecordHeader{Key: HeaderHops, Value: strconv.AppendInt(nil, int64(info.Hops), 10)})
 }
 
-// parseProfileHeader reads the headers of the profiles.
+// parseProfileHeader reads the headers of the profiles. Like the functions below, it copies only the values that it
+// keeps, because a command reads millions of headers.
 func (i *Info) parseProfileHeader(key string, value []byte) {
-	text := string(value)
 	switch key {
 	case kipTopic, springTopic, retryTopic, connectTopic:
-		i.Topic = text
+		i.Topic = string(value)
 	case kipPartition, connectPartition:
-		i.Partition = int32(parseNonNegativeInt(text, 32, -1))
+		i.Partition = int32(parseNonNegativeInt(string(value), 32, -1))
 	case kipOffset, connectOffset:
-		i.Offset = parseNonNegativeInt(text, 64, -1)
+		i.Offset = parseNonNegativeInt(string(value), 64, -1)
 	case springPartition, retryPartition:
 		if len(value) == 4 {
 			i.Partition = max(int32(binary.BigEndian.Uint32(value)), -1)
@@ -157,46 +157,46 @@ func (i *Info) parseProfileHeader(key string, value []byte) {
 			i.Timestamp = time.UnixMilli(int64(binary.BigEndian.Uint64(value))).UTC()
 		}
 	case kipGroup, springGroup:
-		i.Group = text
+		i.Group = string(value)
 	case kipCount:
-		i.DeliveryCount = int16(parseNonNegativeInt(text, 16, 0))
+		i.DeliveryCount = int16(parseNonNegativeInt(string(value), 16, 0))
 	case kipMessage, springMessage, springKeyMessage, retryMessage, retryKeyMessage:
-		i.Message = text
+		i.Message = string(value)
 	case connectException: // it comes before the message, which is null for an exception without one
-		i.Message = text
+		i.Message = string(value)
 	case connectMessage:
-		i.Message = cmp.Or(text, i.Message)
+		i.Message = cmp.Or(string(value), i.Message)
 	}
 }
 
 // parseAckproxyHeader reads ackproxy's headers about the dead letter.
-func (i *Info) parseAckproxyHeader(key, text string) {
+func (i *Info) parseAckproxyHeader(key string, value []byte) {
 	switch key {
 	case HeaderID:
-		i.ID = text
+		i.ID = string(value)
 	case HeaderVersion:
-		i.Version = int(parseNonNegativeInt(text, 31, 0))
+		i.Version = int(parseNonNegativeInt(string(value), 31, 0))
 	case headerCause:
-		i.Cause = text
+		i.Cause = string(value)
 	case headerUncertain:
 		i.LimitUnknown = true
 	case HeaderReason:
-		i.Reason = Reason(text)
+		i.Reason = Reason(value)
 	case HeaderHops:
-		i.Hops = int(parseNonNegativeInt(text, 31, 0))
+		i.Hops = int(parseNonNegativeInt(string(value), 31, 0))
 	case HeaderTime:
-		i.Time, _ = time.Parse(timeLayout, text)
+		i.Time, _ = time.Parse(time.RFC3339, string(value)) // it covers timeLayout, and has a fast path
 	case HeaderTopicID:
-		i.TopicID, _ = parseTopicID(text)
+		i.TopicID, _ = parseTopicID(string(value))
 	case HeaderTimestamp:
-		i.Timestamp = time.UnixMilli(parseNonNegativeInt(text, 64, 0)).UTC()
+		i.Timestamp = time.UnixMilli(parseNonNegativeInt(string(value), 64, 0)).UTC()
 	case HeaderTimestampType, springTimestampType, retryTimestampType:
-		i.AppendTime = text == "LogAppendTime"
+		i.AppendTime = string(value) == "LogAppendTime"
 	case HeaderPayload:
-		i.Payload = Payload(text)
+		i.Payload = Payload(value)
 	case HeaderMissing:
-		i.Missing = text
-		if i.Payload == Unavailable && text == string(Omitted) {
+		i.Missing = string(value)
+		if i.Payload == Unavailable && string(value) == string(Omitted) {
 			i.Payload = Omitted
 			i.Missing = ""
 		}
@@ -204,18 +204,18 @@ func (i *Info) parseAckproxyHeader(key, text string) {
 }
 
 // parseClientHeader reads ackproxy's headers about who rejected the record.
-func (i *Info) parseClientHeader(key, text string) {
+func (i *Info) parseClientHeader(key string, value []byte) {
 	switch key {
 	case HeaderMember:
-		i.Member = text
+		i.Member = string(value)
 	case HeaderClientID:
-		i.ClientID = text
+		i.ClientID = string(value)
 	case HeaderPrincipal:
-		i.Principal = text
+		i.Principal = string(value)
 	case HeaderAPI:
-		i.API = text
+		i.API = string(value)
 	case HeaderAuditRef:
-		i.AuditRef = text
+		i.AuditRef = string(value)
 	}
 }
 
@@ -244,7 +244,7 @@ func cutAtLastSlash(s string) (before, after string, found bool) {
 
 // parseTopicID is the reverse of codec.UUID.String.
 func parseTopicID(text string) (id codec.UUID, ok bool) {
-	raw, err := base64.RawURLEncoding.DecodeString(text)
+	raw, err := base64.RawURLEncoding.AppendDecode(make([]byte, 0, len(id)), []byte(text))
 	if err != nil || len(raw) != len(id) {
 		return id, false
 	}

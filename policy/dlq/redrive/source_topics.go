@@ -14,7 +14,7 @@ import (
 // Finding these topics means reading the dead letters once more, which is not worth it for a short history.
 
 // A history is kept whole if it has at most four entries for each dead letter, within these bounds. An entry takes
-// about 200 bytes.
+// about 200 bytes. Two entries for each dead letter are always kept, since its own replay and discard can need them.
 const (
 	minUnfilteredEntries = 50_000
 	maxUnfilteredEntries = 400_000
@@ -29,7 +29,8 @@ func (h *historyLog) isLong(ctx context.Context, deadLetters int64) (bool, error
 	if err != nil {
 		return false, fmt.Errorf("topic %s: %w", history.Topic, err)
 	}
-	return ends[0] > min(max(4*deadLetters, minUnfilteredEntries), maxUnfilteredEntries), nil
+	bounded := min(max(4*deadLetters, minUnfilteredEntries), maxUnfilteredEntries)
+	return ends[0] > max(bounded, 2*deadLetters), nil
 }
 
 // keepSourceTopicsOf limits the catalog to the source topics of some dead letters, if the history is long.
