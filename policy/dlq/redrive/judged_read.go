@@ -30,12 +30,14 @@ type ReadOptions struct {
 	KeepsOrder bool
 	// NeedsRecords gives each dead letter with its record, which is otherwise nil.
 	NeedsRecords bool
+	// SkipsDetails leaves out who has replayed or discarded a record, when, and where its copies are.
+	SkipsDetails bool
 	Progress     func(done, total int64) // may be nil
 }
 
 // Read calls each for the dead letters that a filter selects, and for the records that are no dead letters. Unlike
 // Inspect, it knows the whole topic: a later record can say that the group has accepted an earlier one. After an error
-// about one topic or partition, the others have been read.
+// about one topic or partition, the others have been read. each must copy a Letter that it keeps.
 func (i *Inspector) Read(
 	ctx context.Context,
 	o ReadOptions,
@@ -48,6 +50,7 @@ func (i *Inspector) Read(
 	defer client.Close()
 
 	i.catalog.limits.configured = o.ConfiguredLimit
+	i.skipsDetails = o.SkipsDetails
 	r := judgedRead{Inspector: i, ReadOptions: o, each: each, now: time.Now(), overflow: map[topicPartition]*span{}}
 	r.onLetter, r.onState = o.Filter.splitByState()
 
@@ -74,6 +77,7 @@ type judgedRead struct {
 	now               time.Time
 	onLetter, onState Filter
 
+	given        Letter // reused for each call of each
 	waiting      []waitingLetter
 	waitingBytes int
 	overflow     partitionSpans // the records from which on there was no room
@@ -110,7 +114,8 @@ func (r *judgedRead) add(record *kgo.Record) {
 // give is for a record whose state is final. dead is nil if it is no dead letter.
 func (r *judgedRead) give(record *kgo.Record, dead *deadLetter) {
 	if dead == nil || (!dead.isNote() && r.Filter.matchesDeadLetter(dead, r.now)) {
-		r.each(new(r.describe(record, dead)), record, dead != nil)
+		r.given = r.describe(record, dead)
+		r.each(&r.given, record, dead != nil)
 	}
 }
 

@@ -2,61 +2,92 @@ package redrive
 
 import (
 	"slices"
-	"unique"
+	"strings"
+	"time"
 
 	"github.com/ackproxy/ackproxy/policy/dlq/internal/history"
 )
 
 // pastReplays says where the history's records were replayed to, and by whom. The zero value knows no replay.
 type pastReplays struct {
-	index   *recordIndex
-	targets map[string][]string                           // by source topic, sorted
-	users   map[indexKey]unique.Handle[string]            // who has made the latest replay, if that is known
-	groups  map[indexKey]unique.Handle[history.GroupList] // for whom it was made, unless for all
+	index   *recordIndex        // its value is the number of the latest replay's occasion
+	targets map[string][]string // by source topic, sorted
+
+	occasions       []replayOccasion
+	occasionNumbers map[replayOccasion]uint32
+}
+
+// replayOccasion has what many replays share, so that the index needs only a number for each.
+type replayOccasion struct {
+	user   string            // empty: not known
+	groups history.GroupList // for whom the replay was made; empty: for all
+	atMs   int64
 }
 
 func newPastReplays() pastReplays {
 	return pastReplays{
-		index:   newRecordIndex(),
-		targets: map[string][]string{},
-		users:   map[indexKey]unique.Handle[string]{},
-		groups:  map[indexKey]unique.Handle[history.GroupList]{},
+		index:           newRecordIndex(),
+		targets:         map[string][]string{},
+		occasionNumbers: map[replayOccasion]uint32{},
 	}
 }
 
-func (p pastReplays) addHistoryEntry(entry *history.Entry) {
+func (p *pastReplays) addHistoryEntry(entry *history.Entry) {
 	if entry.Kind != history.Replayed || p.index == nil {
 		return
 	}
-	key, _ := p.index.add(entry)
-	if entry.ForGroups == "" {
-		delete(p.groups, key)
-	} else {
-		p.groups[key] = unique.Make(entry.ForGroups)
-	}
-	if entry.User == "" {
-		delete(p.users, key)
-	} else {
-		p.users[key] = unique.Make(entry.User)
-	}
+
+	key, state, _ := p.index.lookupState(entry)
+	state.value = p.numberOccasion(replayOccasion{user: entry.User, groups: entry.ForGroups, atMs: entry.Value})
+	p.index.states[key] = state
 
 	if at, found := slices.BinarySearch(p.targets[entry.Topic], entry.Target); !found {
-		p.targets[entry.Topic] = slices.Insert(p.targets[entry.Topic], at, entry.Target)
+		p.targets[strings.Clone(entry.Topic)] = slices.Insert(p.targets[entry.Topic], at, strings.Clone(entry.Target))
 	}
 }
 
+func (p *pastReplays) numberOccasion(occasion replayOccasion) uint32 {
+	number, isKnown := p.occasionNumbers[occasion]
+	if !isKnown {
+		number = uint32(len(p.occasions))
+		p.occasions = append(p.occasions, occasion)
+		p.occasionNumbers[occasion] = number
+	}
+	return number
+}
+
 // find returns the replays of a record that were made for a group.
-func (p pastReplays) find(source history.Entry, group string) (targets, users []string) {
+func (p *pastReplays) find(source history.Entry, group string) (targets, users []string) {
 	for _, source.Target = range p.targets[source.Topic] {
-		key, _, found := p.index.lookupState(&source)
-		if groups, isLimited := p.groups[key]; !found || (isLimited && !groups.Value().Covers(group)) {
+		_, state, found := p.index.lookupState(&source)
+		if !found || !p.occasions[state.value].groups.Covers(group) {
 			continue
 		}
 
 		targets = append(targets, source.Target)
-		if user, isKnown := p.users[key]; isKnown && !slices.Contains(users, user.Value()) {
-			users = append(users, user.Value())
+		if user := p.occasions[state.value].user; user != "" && !slices.Contains(users, user) {
+			users = append(users, user)
 		}
 	}
 	return targets, users
+}
+
+// latestTime returns when a record was last replayed to one of the targets, or zero.
+func (p *pastReplays) latestTime(source history.Entry, targets []string) time.Time {
+	var latestMs int64
+	for _, source.Target = range targets {
+		if _, state, found := p.index.lookupState(&source); found {
+			latestMs = max(latestMs, p.occasions[state.value].atMs)
+		}
+	}
+	return timeFromHistory(latestMs)
+}
+
+// timeFromHistory returns zero for a time that JSON cannot hold. Anyone who can write to the history chooses it.
+func timeFromHistory(ms int64) time.Time {
+	const lastYear = 9999
+	if at := time.UnixMilli(ms).UTC(); ms > 0 && at.Year() <= lastYear {
+		return at
+	}
+	return time.Time{}
 }

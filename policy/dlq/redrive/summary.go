@@ -48,8 +48,7 @@ type rowTotals struct {
 	number         uint32 // in Summary.rows
 	records        [urgencyCount]int
 	isStateUnknown bool // of one of its dead letters, even if the record counts in another row
-
-	ids map[uint64]struct{} // hashes of the ids, because there may be millions; a collision makes the count one too low
+	ids            idCounter
 }
 
 var idSeed = maphash.MakeSeed()
@@ -70,7 +69,7 @@ func (s *Summary) Add(l Letter, isDeadLetter bool) {
 	bare := s.takeBareRow(&l, row)
 	if bare != nil { // the whole dead letter takes its place
 		bare.count(&l, -1)
-		bare.removeID(l.ID)
+		bare.ids.remove(l.ID)
 	}
 	row.addLetter(&l)
 	s.countRecord(&l, row, bare)
@@ -99,7 +98,7 @@ func (s *Summary) findOrAddRow(l *Letter) *rowTotals {
 		return row
 	}
 
-	row = &rowTotals{number: uint32(len(s.rows)), ids: map[uint64]struct{}{}, Row: Row{
+	row = &rowTotals{number: uint32(len(s.rows)), Row: Row{
 		DLQ:      l.DLQ,
 		Where:    l.Where,
 		Cluster:  l.Cluster,
@@ -172,14 +171,7 @@ func (t *rowTotals) addLetter(l *Letter) {
 		t.ReturnedTo = strings.Join(slices.Compact(topics), ",")
 	}
 
-	before := len(t.ids)
-	if l.ID != "" {
-		t.ids[maphash.String(idSeed, l.ID)] = struct{}{}
-	}
-	if l.ID == "" || len(t.ids) > before {
-		t.IDs++
-	}
-
+	t.ids.add(l.ID)
 	t.Bytes += int64(max(l.KeyBytes, 0) + max(l.ValueBytes, 0))
 	t.MaxHops = max(t.MaxHops, l.Hops)
 	if l.Time.Before(t.Oldest) {
@@ -210,17 +202,12 @@ func (t *rowTotals) count(l *Letter, n int) {
 	}
 }
 
-func (t *rowTotals) removeID(id string) {
-	before := len(t.ids)
-	delete(t.ids, maphash.String(idSeed, id))
-	t.IDs -= before - len(t.ids)
-}
-
 // Rows returns the counts. The row with the most dead letters comes first.
 func (s *Summary) Rows() []Row {
 	var rows []Row
 	for _, t := range s.rows {
 		row := t.Row
+		row.IDs = t.ids.count()
 		row.Records = newRecordCounts(t.records)
 		row.Open = row.Records.Open
 		row.Unconfirmed = row.Records.Unconfirmed

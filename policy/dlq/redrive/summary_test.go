@@ -83,3 +83,17 @@ func TestEachFailedRecordCountsOnce(t *testing.T) {
 		}
 	}
 }
+
+func TestIDCounter(t *testing.T) {
+	t.Parallel()
+	var c idCounter
+	for _, id := range []string{"a", "b", "a", "c", "", ""} {
+		c.add(id)
+	}
+	c.remove("b")
+	c.remove("c")
+	c.add("c")
+	if got := c.count(); got != 4 {
+		t.Errorf("got %d, want 4: a, c and two without an id", got)
+	}
+}

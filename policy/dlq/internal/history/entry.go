@@ -16,6 +16,7 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -72,6 +73,8 @@ type Entry struct {
 	ForGroups GroupList
 	// Originals is set for Copies since 0.16.0.
 	Originals Originals
+	// WrittenAt is the timestamp of the record that Parse has read.
+	WrittenAt time.Time
 }
 
 // GroupList has names of groups, with a zero byte between them.
@@ -162,6 +165,7 @@ func Parse(r *kgo.Record) (Entry, error) {
 		Note:      username.CleanText(headerValue(r, noteHeader), MaxNoteBytes),
 		ForGroups: GroupList(headerValue(r, groupsHeader)),
 		Originals: parseOriginals(headerValue(r, originalsHeader)),
+		WrittenAt: r.Timestamp,
 
 		MaxDeliveryCount: int16(maxDeliveryCount),
 	}, cmp.Or(err1, err2, err3, err4)
