@@ -48,7 +48,8 @@ If the audit topic and the share groups are on different clusters:
   --upstream ADDR             the brokers of the share groups
   --source FILE               TLS settings and credentials for the share groups, never for --from
 
-Commands that talk to a running proxy find it with --admin ADDR.`
+Commands that talk to a running proxy find it with --admin ADDR. Without any of the flags above,
+the dlq commands ask the proxy on this machine for its brokers, and connect without credentials.`
 
 // plainSwitch hides that a value is Boolean, so that pflag prints no "[=true|false]" after its flag.
 type plainSwitch struct{ pflag.Value }

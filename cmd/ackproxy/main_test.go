@@ -90,7 +90,7 @@ func TestExitStatuses(t *testing.T) {
 		{"plugins check --path /x --sha256 0 --rounds 0", 2, "", "--rounds: write 1 to 1000000"},
 		{"plugins check --path /no/x --sha256 0", 1, "FAILED: it does not start", ""},
 		{"dlq", 0, "Usage:", ""},
-		{"dlq inspect", 2, "", "no policy of builtin dlq (name the file with -c"},
+		{"dlq inspect --admin localhost:1 -c x.yaml", 2, "", "--admin cannot be used together"},
 		{"dlq inspect --bootstrap localhost:1 -c x.yaml", 2, "", "cannot be used together"},
 		{"dlq inspect --bootstrap localhost:1 --filter colour=red", 2, "", `there is no key "colour"`},
 		{"dlq redrive --bootstrap localhost:1", 2, "", "--topic is missing"},

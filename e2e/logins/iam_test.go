@@ -133,7 +133,7 @@ func TestIAM(t *testing.T) {
 		testkit.Within(t, time.Minute, "the last record in the audit topic", func() bool {
 			return bytes.Contains(reader("explain", "orders/0/"+strconv.Itoa(produced-1), "--from", "kafka:ackproxy.audit"), []byte("AWSAccessKeyId:"+applicationKey))
 		})
-		if out := reader("dlq", "inspect"); !regexp.MustCompile(` full +` + strconv.Itoa(rejected) + ` `).Match(out) {
+		if out := reader("dlq", "inspect"); !regexp.MustCompile(` ` + strconv.Itoa(rejected) + ` .* complete `).Match(out) {
 			t.Fatalf("dlq inspect does not count %d:\n%s", rejected, out)
 		}
 		t.Logf("%s settled=%d rejected=%d", time.Now().Format(time.TimeOnly), produced, rejected)

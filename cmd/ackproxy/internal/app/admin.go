@@ -71,6 +71,7 @@ func newAdminServer(ln net.Listener, a *App) *AdminServer {
 
 	page.Routes(mux, a.config.Admin.ReadableFrom == config.Anywhere)
 	mux.HandleFunc("GET /sinks", requireLocalClient(a.serveAuditSinkLocations))
+	mux.HandleFunc("GET /dlq-clusters", requireLocalClient(a.serveDLQClusters))
 	mux.HandleFunc("GET /rule-files", requireLocalClient(a.serveRuleFilePaths))
 	a.serveChaos(mux)
 	addPprofRoutes(mux)

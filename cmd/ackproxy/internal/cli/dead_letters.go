@@ -7,10 +7,10 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/view/openletters"
 	"github.com/ackproxy/ackproxy/internal/kafka/dlqname"
 	"github.com/ackproxy/ackproxy/internal/kafka/kafkaclient"
-	"github.com/ackproxy/ackproxy/policy/dlq"
 )
 
 const dlqTopicFlag = "dlq-topic"
@@ -20,17 +20,6 @@ func AddDLQTopicFlag(cmd *cobra.Command) {
 	cmd.Flags().StringSlice(dlqTopicFlag, nil,
 		"count open dead letters in the topics with this `NAME`, such as {topic}-dlt; may be repeated "+
 			"(default the topics of the dlq policy in -c, or else dlq.*)")
-}
-
-// DLQScheme returns how a policy names its topics.
-func DLQScheme(parsed *dlq.Config) dlqname.Scheme {
-	scheme := dlqname.Scheme{Prefix: parsed.AllowedPrefix, Templates: []string{parsed.Topic}}
-	for _, rule := range parsed.Rules {
-		if rule.Target != "" {
-			scheme.Templates = append(scheme.Templates, rule.Target)
-		}
-	}
-	return scheme
 }
 
 // DeadLetterClusters returns the clusters of the dlq policies in -c. Without such a policy, it returns the cluster of
@@ -62,7 +51,7 @@ func (f *From) DeadLetterClusters(cmd *cobra.Command, sourceFile string) ([]open
 			return nil, UsageErrorf("policy %s: %w", p.Name, err)
 		}
 		for _, cluster := range append(slices.Collect(maps.Values(parsed.Clusters)), parsed.Cluster) {
-			add(RedirectCluster(cmd, c, kafkaclient.Cluster(cluster), ""), DLQScheme(&parsed))
+			add(RedirectCluster(cmd, c, kafkaclient.Cluster(cluster), ""), config.DLQScheme(&parsed))
 		}
 	}
 

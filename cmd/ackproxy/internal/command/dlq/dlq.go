@@ -37,10 +37,11 @@ func New() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "dlq",
 		Short: "Inspect, show, discard and replay dead letters",
-		Long: `Count and view dead letters, in their topics and in the local spool. Discard them, or replay them
-to their source topics. Lost records that have no dead letter can be replayed too.` + clusterHelp,
-		Example: `  ackproxy dlq inspect -c ackproxy.yaml
-  ackproxy dlq redrive -c ackproxy.yaml --topic dlq.orders --dry-run`,
+		Long: `A dead letter is the copy of a record that a share group has failed to process. It is open until
+you replay or discard it. Start with "ackproxy dlq inspect": it says what is still open and why, and
+prints the next command.` + clusterHelp,
+		Example: `  ackproxy dlq inspect
+  ackproxy dlq redrive --topic dlq.orders --dry-run`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
@@ -51,14 +52,14 @@ to their source topics. Lost records that have no dead letter can be replayed to
 
 const clusterHelp = `
 
-The command reads dead letters at --bootstrap-server, or in the cluster of the policy dlq in -c.
-Without such a policy, as with only --command-config, it reads them from the cluster of the share
-groups. See "ackproxy help connecting".`
+A proxy on this machine names the brokers. Otherwise, add --bootstrap-server ADDR.`
 
-// dlqFlags choose a cluster: the one of a policy in the configuration, the one at --bootstrap, or a reader's.
+// dlqFlags choose a cluster: the one of a policy in the configuration, the one at --bootstrap, a reader's, or the one
+// of a running proxy.
 type dlqFlags struct {
 	from      *cli.From
 	source    *string
+	admin     string
 	policy    string
 	cluster   string
 	bootstrap []string
@@ -73,6 +74,12 @@ func (f *dlqFlags) addToCommand(cmd *cobra.Command) {
 		"`NAME` of one of the policy's clusters (default its main cluster)")
 	cmd.Flags().StringSliceVar(&f.bootstrap, "bootstrap", nil,
 		"use the brokers at `ADDR,ADDR` instead of a configuration, without SASL; SSL://ADDR uses TLS")
+	cli.AddAdminFlag(cmd, &f.admin)
+
+	// The help shows one way to name brokers. "ackproxy help connecting" has the others.
+	for _, name := range []string{"bootstrap", "from", "upstream", "source"} {
+		cmd.Flags().Lookup(name).Hidden = true
+	}
 }
 
 // dlqLocation says where the dead letters are.
@@ -93,6 +100,15 @@ func (f *dlqFlags) resolveLocation(cmd *cobra.Command) (dlqLocation, error) {
 }
 
 func (f *dlqFlags) findLocation(cmd *cobra.Command) (dlqLocation, error) {
+	asksProxy := cmd.Flags().Changed("admin")
+	if asksProxy && (len(f.bootstrap) > 0 || cli.NamesCluster(cmd)) {
+		return dlqLocation{}, cli.UsageErrorf("--admin cannot be used together with a flag that names brokers or " +
+			"credentials, because credentials go only to brokers that you name (leave out --admin)")
+	}
+	if asksProxy {
+		return f.locationOfLocalProxy(cmd)
+	}
+
 	if len(f.bootstrap) > 0 {
 		if cli.NamesCluster(cmd) || f.policy != "" || f.cluster != "" {
 			return dlqLocation{},
@@ -111,8 +127,10 @@ func (f *dlqFlags) findLocation(cmd *cobra.Command) (dlqLocation, error) {
 	}
 
 	hasPolicy := slices.ContainsFunc(c.Policies, func(p config.Policy) bool { return p.Implementation() == "dlq" })
-	namesPolicy := f.policy != "" || f.cluster != ""
-	if !hasPolicy && cli.NamesCluster(cmd) && !namesPolicy {
+	if !hasPolicy && !cli.NamesCluster(cmd) {
+		return f.locationOfLocalProxy(cmd)
+	}
+	if namesPolicy := f.policy != "" || f.cluster != ""; !hasPolicy && !namesPolicy {
 		location, err := f.locationWithoutPolicy(cmd)
 		location.limits = c.ConfiguredLimits()
 		return location, err
@@ -146,7 +164,7 @@ func (f *dlqFlags) findLocation(cmd *cobra.Command) (dlqLocation, error) {
 		return dlqLocation{}, cli.Failed(fmt.Errorf("policy %s: %w", p.Name, settings.PrefixErrorKey(key, err)))
 	}
 
-	location := dlqLocation{opts: opts, source: source, names: cli.DLQScheme(&parsed), limits: c.ConfiguredLimits()}
+	location := dlqLocation{opts: opts, source: source, names: config.DLQScheme(&parsed), limits: c.ConfiguredLimits()}
 	file, _ := cmd.Flags().GetString("config")
 	cli.PrintWarnings(cmd.ErrOrStderr(), config.Report{Warnings: app.SpoolsBesideFileWarnings(c, file)})
 	if c.State.Dir != "" { // read the spool even if on_failure does not name it now: it may have named it before
@@ -175,13 +193,28 @@ func (f *dlqFlags) locationWithoutPolicy(cmd *cobra.Command) (dlqLocation, error
 
 // suggestDLQCommand returns a dlq command for the same cluster as cmd.
 func suggestDLQCommand(cmd *cobra.Command, name string, args ...string) string {
-	cluster := cli.ConnectionFlags(cmd, "config", "policy", "cluster", "bootstrap", "from", "upstream", "source")
+	cluster := cli.ConnectionFlags(cmd, "admin", "config", "policy", "cluster", "bootstrap", "from", "upstream", "source")
 	return suggest.Command(slices.Concat([]string{"dlq", name}, cluster, args)...)
 }
 
+const filterHelp = `
+Select with --filter, such as group=billing or newer=1h. "ackproxy dlq inspect -h" lists all filters.`
+
+const filterKeysHelp = `
+
+Filters, as in --filter topic=orders. A dead letter must match all of them:
+  state                    open, unconfirmed, replayed, discarded or accepted
+  topic, group, reason,    text, with the wildcards *, ? and [a-z]
+  message, key, header.NAME, member, client-id, principal, payload, id
+  template                 a message as the table shows it, with <*> for each number
+  partition, offset        the place of the record in its source topic
+  hops                     1, plus the times that the record has failed again after a replay
+  older, newer             an age such as 12h or 7d, or a time such as 2026-01-15T09:30
+Write key.in=a,b for one of several values, and key!=a to exclude a value.`
+
 func addFilterFlag(cmd *cobra.Command, terms *[]string) {
 	cmd.Flags().StringArrayVar(terms, "filter", nil,
-		"choose dead letters by `KEY=VALUE` or KEY!=VALUE; may be repeated")
+		"select dead letters by `KEY=VALUE` or KEY!=VALUE; may be repeated")
 	cmd.PreRun = func(*cobra.Command, []string) { warnOfRegexpsInFilters(cmd, *terms) }
 }
 
@@ -225,8 +258,7 @@ func (f *dlqFlags) findDLQPolicy(all []config.Policy) (*config.Policy, error) {
 	case len(found) == 1:
 		return found[0], nil
 	case len(names) == 0:
-		return nil, cli.UsageErrorf(
-			"the configuration has no policy of builtin dlq (name the file with -c, or use --bootstrap-server ADDR)")
+		return nil, cli.UsageErrorf("--policy and --cluster need -c with a configuration file that has a dlq policy")
 	case len(found) == 0:
 		return nil, cli.UsageErrorf("--policy: there is no policy %q (write one of %s)",
 			f.policy, strings.Join(names, ", "))

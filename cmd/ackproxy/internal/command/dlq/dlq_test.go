@@ -84,7 +84,7 @@ func TestDLQInspect(t *testing.T) {
 		t.Error("a value was shown")
 	}
 	if r = clitest.InProcess(t, "dlq", "inspect", "--bootstrap", at, "--filter", "older=5h"); r.Status != 0 ||
-		r.Out != "no matching dead letters in dlq.orders\n" {
+		r.Out != "No matching dead letters in topic \"dlq.orders\".\n" {
 		t.Errorf("got status %d, want 0 and no dead letters: %s%s", r.Status, r.Out, r.Err)
 	}
 
@@ -97,7 +97,7 @@ func TestDLQInspect(t *testing.T) {
 // Before the first dead letter, there is no dead-letter topic. That is not an error.
 func TestDLQInspectNothing(t *testing.T) {
 	at := clitest.Cluster(t, kfake.SeedTopics(1, "orders"))
-	want := "no dead letters: no topic begins with \"dlq.\", or the user cannot see it\n"
+	want := "No dead letters: no topic begins with \"dlq.\", or the user cannot see it.\n"
 	if r := clitest.InProcess(t, "dlq", "inspect", "--bootstrap", at); r.Status != 0 || r.Out != want || r.Err != "" {
 		t.Errorf("inspect: got %+v, want %q", r, want)
 	}
@@ -285,7 +285,7 @@ func TestDLQInspectEscapes(t *testing.T) {
 		t.Errorf("topic in JSON: got %q (error %v), want the original as valid UTF-8", one.Topic, err)
 	}
 
-	for lines, args := range map[int][]string{1: {"inspect", "--letters"}, 6: {"inspect"}} {
+	for lines, args := range map[int][]string{1: {"inspect", "--letters"}, 9: {"inspect"}} {
 		for _, format := range []string{"text", "json"} {
 			r := clitest.InProcess(t, append([]string{"dlq", args[0], "--bootstrap", at, "-o", format}, args[1:]...)...)
 			if n := strings.Count(r.Out, "\n"); r.Status != 0 || strings.ContainsAny(r.Out, "\x1b\r\u202e\u009b\x7f") ||

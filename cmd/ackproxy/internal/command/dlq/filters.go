@@ -69,23 +69,27 @@ func (i *inspection) filtersSelectingRow(row *redrive.Row, all []redrive.Row) []
 	return filters
 }
 
-// printRowCommands prints the command that comes next for each row that may have open dead letters.
+// printRowCommands prints the command that comes next for each row that is known to have open dead letters.
 func (i *inspection) printRowCommands(out io.Writer, all []redrive.Row) {
-	rows := slices.DeleteFunc(slices.Clone(all), func(row redrive.Row) bool { return row.Open == 0 })
-	if len(rows) == 0 && slices.ContainsFunc(all, func(row redrive.Row) bool { return row.Unconfirmed > 0 }) {
-		return
-	}
-	if len(rows) == 0 {
-		fmt.Fprintln(out, "\nNone of these dead letters is open.")
-		return
-	}
+	rows := slices.DeleteFunc(slices.Clone(all), func(row redrive.Row) bool { return row.Open <= 0 })
+	isSpooled := func(row redrive.Row) bool { return row.Where == redrive.InSpool }
+	spooled := slices.DeleteFunc(slices.Clone(rows), func(row redrive.Row) bool { return !isSpooled(row) })
+	rows = slices.DeleteFunc(rows, isSpooled)
 
-	fmt.Fprintln(out, "\nThese commands select the rows with open dead letters. Run the dry run first: it says how to "+
-		"replay them safely, and whether other groups of the topic make --to or --ignore-groups necessary.")
-	if i.historyUnknown {
-		fmt.Fprintln(out, "Without the history, they replay records again that a run with another filter has replayed.")
+	if len(rows) > 0 {
+		fmt.Fprintln(out, "\nTo preview a replay, run "+english.OneOrMany(len(rows), "this command:",
+			"one of these commands. There is one for each row with open records:"))
+		i.printCommandsOfRows(out, rows, all)
+		fmt.Fprintln(out, "The preview changes nothing. It warns you if other groups would get the replayed records too.")
 	}
+	if len(spooled) > 0 {
+		fmt.Fprintln(out, "\nDead letters in a spool can be replayed only after the proxy has written them to their topic. "+
+			"To list them, run:")
+		i.printCommandsOfRows(out, spooled, all)
+	}
+}
 
+func (i *inspection) printCommandsOfRows(out io.Writer, rows, all []redrive.Row) {
 	for _, row := range rows[:min(len(rows), maxCommands)] {
 		if row.Mixed {
 			continue
@@ -101,7 +105,7 @@ func (i *inspection) printRowCommands(out io.Writer, all []redrive.Row) {
 		}
 
 		command := suggestDLQCommand(i.cmd, "redrive", append(args, "--dry-run")...)
-		if row.Where == redrive.InSpool { // they cannot be replayed yet
+		if row.Where == redrive.InSpool {
 			command = suggestDLQCommand(i.cmd, "inspect",
 				slices.Concat(cli.GivenFlags(i.cmd, "spool"), args, []string{"--letters"})...)
 		}

@@ -8,7 +8,6 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
 	"github.com/ackproxy/ackproxy/internal/util/english"
 	"github.com/ackproxy/ackproxy/policy/dlq/redrive"
 )
@@ -20,61 +19,67 @@ const (
 	columnGap        = "  "
 )
 
-// printNarrowTable prints what identifies a row in columns, and the rest in lines below it.
-func (i *inspection) printNarrowTable(out io.Writer, rows []redrive.Row) {
+// nameColumns is the number of columns that nameCells fills. Only these are ever cut.
+const nameColumns = 4
+
+// printNarrowTable prints what is open in columns, and the rest in lines below each row.
+func printNarrowTable(out io.Writer, rows []redrive.Row) {
 	now := time.Now()
 	cells := [][]string{
-		{"OPEN", "OLDEST OPEN", "DEAD-LETTER TOPIC", "FROM", "GROUP", "REASON", "LETTERS", "OLDEST", "NEWEST"},
+		{"DEAD-LETTER TOPIC", "SOURCE TOPIC", "GROUP", "REASON", "FAILED", "OPEN", "UNCONFIRMED", "AGE OF OLDEST OPEN"},
 	}
 	for _, r := range rows {
-		cells = append(cells, []string{
-			formatOpenColumn(&r), formatAge(now, r.OldestOpen),
-			term.Visible(r.DLQ), visibleOrDash(r.Topic), visibleOrDash(r.Group), visibleOrDash(r.Reason),
-			fmt.Sprint(r.Letters), formatAge(now, r.Oldest), formatAge(now, r.Newest),
-		})
+		cells = append(cells, slices.Concat(nameCells(&r), []string{fmt.Sprint(r.Records.Failed)},
+			stateCells(&r, r.Records.Open, r.Records.Unconfirmed), []string{formatAge(now, r.OldestOpen)}))
 	}
 
 	widths := fitColumnWidths(cells)
 	printCells(out, cells[0], widths)
 	for n, r := range rows {
 		printCells(out, cells[n+1], widths)
-		printIndented(out, strings.Join(i.describeRow(&r), ", "))
 		if r.Mixed || r.Template != "" {
-			printIndented(out, "message: "+formatMessageColumn(&r))
+			printIndented(out, "Message: "+formatMessageColumn(&r))
+		}
+		printIndented(out, strings.Join(describeRow(&r, now), " "))
+	}
+}
+
+// describeRow returns sentences about what the columns leave out. It is silent about what is usual.
+func describeRow(r *redrive.Row, now time.Time) []string {
+	sentences := []string{"The newest failed " + formatAge(now, r.Newest) + " ago."}
+	if closed := describeClosedRecords(r); len(closed) > 0 {
+		sentences = append(sentences, english.JoinWithAnd(closed)+".")
+	}
+
+	if r.Records.Failed == 0 {
+		sentences = append(sentences, "These records have other dead letters too, and are counted in those rows.")
+	}
+	if r.MaxHops > 1 {
+		sentences = append(sentences, "Some failed again after a replay.")
+	}
+	if lacksPayload(r.Payload, r.Bytes == 0) {
+		sentences = append(sentences, "The dead letters have no payload, so a replay reads the source topic.")
+	}
+	if r.Where == redrive.InSpool {
+		sentences = append(sentences, "The dead letters are in the "+formatStorageColumn(r.Where, r.Cluster, r.Refused)+".")
+	}
+	return sentences
+}
+
+func describeClosedRecords(r *redrive.Row) (phrases []string) {
+	add := func(n int, outcome string) {
+		if n > 0 {
+			phrases = append(phrases, fmt.Sprint(n, english.OneOrMany(n, " was ", " were "), outcome))
 		}
 	}
+
+	add(r.Records.Replayed, "replayed to "+english.NamedList("topic", strings.Split(r.ReturnedTo, ","), maxCommands))
+	add(r.Records.Discarded, "discarded")
+	add(r.Records.Accepted, "accepted later")
+	return phrases
 }
 
-func (i *inspection) describeRow(r *redrive.Row) []string {
-	facts := []string{
-		"in the " + formatStorageColumn(r.Where, r.Cluster, r.Refused),
-		"payload " + visibleOrDash(r.Payload),
-		english.Count(r.IDs, "id"),
-		english.Count(r.Bytes, "byte"),
-		english.Count(r.MaxHops, "hop"),
-	}
-	if i.historyUnknown {
-		return append(facts, "not known whether replayed, accepted or discarded")
-	}
-
-	if r.Unconfirmed > 0 {
-		facts = append(facts, fmt.Sprint(r.Unconfirmed, " unconfirmed"))
-	}
-	if r.Returned > 0 {
-		facts = append(facts, fmt.Sprintf("%d replayed to %s", r.Returned, term.Visible(r.ReturnedTo)))
-	} else {
-		facts = append(facts, "none replayed")
-	}
-	if r.Accepted > 0 {
-		facts = append(facts, fmt.Sprint(r.Accepted, " accepted later"))
-	}
-	if r.Discarded > 0 {
-		facts = append(facts, fmt.Sprint(r.Discarded, " discarded"))
-	}
-	return facts
-}
-
-// fitColumnWidths narrows the widest columns until the table fits.
+// fitColumnWidths narrows the widest columns of names until the table fits.
 func fitColumnWidths(cells [][]string) []int {
 	widths := make([]int, len(cells[0]))
 	for _, row := range cells {
@@ -88,7 +93,7 @@ func fitColumnWidths(cells [][]string) []int {
 		total += width
 	}
 	for ; total > narrowTableWidth; total-- {
-		widths[slices.Index(widths, slices.Max(widths))]--
+		widths[slices.Index(widths, slices.Max(widths[:nameColumns]))]--
 	}
 	return widths
 }

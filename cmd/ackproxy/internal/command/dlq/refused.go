@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
+	"github.com/ackproxy/ackproxy/internal/util/english"
 	"github.com/ackproxy/ackproxy/internal/wiring/spoolrequest"
 	"github.com/ackproxy/ackproxy/policy/dlq"
 )
@@ -18,12 +19,12 @@ func newRefusedCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "refused",
 		Short: "Retry or delete the dead letters that their topic has refused",
-		Long: `Count the dead letters in a spool that their topic has refused. With --retry or --delete, ask the
-running proxy to act on all of them. Run the command on the machine of the proxy, as its user.
+		Long: `If a topic refuses a dead letter, as when it is too large, the proxy keeps it in its spool, and
+tries again about every 30 s. This command counts these dead letters. Run it on the proxy's machine,
+as the proxy's user. To list them, run "ackproxy dlq inspect --spool DIR --letters".
 
-The proxy also retries them automatically, about every 30 s. With --retry it does so at once, and logs
-why the topic still refuses one. The audit log names deleted dead letters as lost. "ackproxy dlq
-inspect --spool DIR --letters" lists them beforehand.
+With --retry, the running proxy tries at once, and logs why the topic still refuses a dead letter.
+With --delete, it deletes them all, and the audit log names their records as lost.
 
 Exit codes:
   0  the dead letters were counted, and the proxy has taken any request
@@ -47,10 +48,10 @@ Exit codes:
 			return cli.UsageErrorf("--retry and --delete cannot be used together")
 		case retry:
 			request = spoolrequest.Retry
-			outcome = "; the proxy now tries the refused ones again"
+			outcome = " The proxy is now sending them again. Its log says if their topic still refuses one."
 		case remove:
 			request = spoolrequest.Delete
-			outcome = "; the proxy now deletes the refused ones"
+			outcome = " The proxy is now deleting them."
 		}
 
 		refused := 0
@@ -83,8 +84,11 @@ Exit codes:
 			})
 		}
 
-		_, err = fmt.Fprintf(cmd.OutOrStdout(), "dead letters: %d refused, %d unreadable%s\n",
-			refused, unreadable, outcome)
+		found := english.Count(refused, "refused dead letter")
+		if unreadable > 0 {
+			found += " and " + english.Count(unreadable, "unreadable dead letter")
+		}
+		_, err = fmt.Fprintf(cmd.OutOrStdout(), "The spool has %s.%s\n", found, outcome)
 		return err
 	}
 	return cmd

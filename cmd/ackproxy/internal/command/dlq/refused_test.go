@@ -19,7 +19,8 @@ func TestRefusedAsksTheProxy(t *testing.T) {
 		done := make(chan clitest.Result, 1)
 		go func() { done <- clitest.InProcess(t, "dlq", "refused", "--spool", dir, flag) }()
 		testkit.Eventually(t, flag, func() bool { return request.Take(dir) })
-		if r := <-done; !strings.Contains(r.Out, "1 refused, 1 unreadable; the proxy now") {
+		if r := <-done; !strings.Contains(r.Out,
+			"1 refused dead letter and 1 unreadable dead letter. The proxy is now") {
 			t.Errorf("%s: got %+v, want 1 refused, 1 unreadable, and the request taken", flag, r)
 		}
 	}

@@ -108,7 +108,7 @@ func TestInspectFindsConfiguredNames(t *testing.T) {
 	file := clitest.ConfigFile(t, fmt.Sprintf("upstream: {bootstrap: [%q]}\nstate: {dir: %q}\n"+
 		"policies: [{name: dlq, builtin: dlq, config: {allowed_prefix: '', topic: '{topic}-dlt'}}]",
 		clitest.Cluster(t, kfake.SeedTopics(1, "pay", "pay-dlt")), t.TempDir()))
-	wantOutput(t, "", "inspect -c "+file, 0, "no dead letters in pay-dlt\n")
+	wantOutput(t, "", "inspect -c "+file, 0, `No dead letters in topic "pay-dlt".`)
 }
 
 func TestSkippedRecordsGiveBoundedOutput(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
+	"github.com/ackproxy/ackproxy/internal/util/english"
 	"github.com/ackproxy/ackproxy/policy/dlq/redrive"
 )
 
@@ -69,8 +69,21 @@ func (i *inspection) printDeletionTimes(out io.Writer, rows []redrive.Row) {
 		}
 		when := "at any moment"
 		if at.After(now) {
-			when = fmt.Sprintf("in %s, at %s", formatAge(at, now), at.Local().Format("2006-01-02 15:04 MST"))
+			when = fmt.Sprintf("at %s, in about %s", at.Local().Format("2006-01-02 15:04 MST"), formatRoughly(at.Sub(now)))
 		}
-		fmt.Fprintf(out, "The retention of %s deletes the oldest open dead letter %s.\n", term.Visible(topic), when)
+		fmt.Fprintf(out, "Kafka will delete the oldest open dead letter %s (the retention of %s).\n",
+			when, english.Named("topic", topic))
 	}
+}
+
+// formatRoughly rounds, so that a week less a minute is not "6 days" beside a date that is seven days away.
+func formatRoughly(d time.Duration) string {
+	const day = 24 * time.Hour
+	switch {
+	case d >= 2*day:
+		return english.Count(int64(d.Round(day)/day), "day")
+	case d >= 2*time.Hour:
+		return english.Count(int64(d.Round(time.Hour)/time.Hour), "hour")
+	}
+	return english.Count(max(int64(d.Round(time.Minute)/time.Minute), 1), "minute")
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -32,23 +33,19 @@ func newShowCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "show",
 		Short: "Print dead letters with their keys, headers and values",
-		Long: `Print the reason, worker, attempts, key, original headers and value of ten matching dead letters.
-Each heading begins with the source record, as TOPIC/PARTITION/OFFSET. The filters with these names mean that record.
-The command reads the same topics and spool as "dlq inspect", partition by partition.
+		Long: `Print ten dead letters, the open ones first: why each failed, who had it, what has become of it, and
+its key, headers and value. A heading names the source record, as TOPIC/PARTITION/OFFSET.
 
-Open dead letters come before all others, if the command can read
-the topic ackproxy-redrive.history. -o json and --limit 0 keep the order in which they are read.
-
-Text with control characters is quoted and escaped, binary data is shown as hex, and fields are cut
-after 16 KiB. -o json is lossless: key_base64 and value_base64 have the exact bytes, or null. Valid
-UTF-8 is also in key and value. Each header has the same four fields.
+Binary data is shown as hex, control characters are escaped, and fields are cut after 16 KiB.
+-o json has the exact bytes, in key_base64 and value_base64. With -o json or --limit 0, the dead
+letters come in the order of their topics.` + clusterHelp + filterHelp + `
 
 Exit codes:
   0  the dead letters were printed, or none matches
   1  something could not be read
-  2  the configuration or the command line is wrong` + clusterHelp + filterHelp,
-		Example: `  ackproxy dlq show -c ackproxy.yaml --topic dlq.orders --filter key=order-17
-  ackproxy dlq show -c ackproxy.yaml --filter header.tenant=acme --limit 0 -o json`,
+  2  the configuration or the command line is wrong`,
+		Example: `  ackproxy dlq show --topic dlq.orders --filter key=order-17
+  ackproxy dlq show --bootstrap-server localhost:9092 --filter header.tenant=acme --limit 0 -o json`,
 		Args: cobra.NoArgs,
 	}
 
@@ -160,7 +157,7 @@ func (i *inspection) explainCommand(l *redrive.Letter) string {
 	if bootstrap, _ := i.cmd.Flags().GetStringSlice("bootstrap"); len(bootstrap) > 0 {
 		args = append(args, suggest.Flag("--bootstrap-server", strings.Join(bootstrap, ","))...)
 	}
-	return suggest.Command(append(args, cli.ConnectionFlags(i.cmd, "config", "from", "upstream", "source")...)...)
+	return suggest.Command(append(args, cli.ConnectionFlags(i.cmd, "admin", "config", "from", "upstream", "source")...)...)
 }
 
 // describeWorker names who had the last delivery, as far as the dead letter says.
@@ -172,6 +169,39 @@ func describeWorker(l *redrive.Letter) string {
 		}
 	}
 	return strings.Join(parts, ", ")
+}
+
+// describeStatus says what has become of a dead letter's record, in the order in which it happened.
+func describeStatus(l *redrive.Letter) string {
+	var events []string
+	if l.ReturnedTo != "" {
+		target := term.Visible(cmp.Or(l.Copies, l.ReturnedTo))
+		if len(strings.Split(l.Copies, ",")) < len(strings.Split(l.ReturnedTo, ",")) { // an old replay names no copy
+			target = term.Visible(l.ReturnedTo)
+		}
+		events = append(events, "replayed to "+target+describeActor(l.ReplayedBy, l.ReplayedAt))
+	}
+	if l.Discarded {
+		events = append(events, "discarded"+describeActor(l.DiscardedBy, l.DiscardedAt))
+	}
+
+	if len(events) == 0 {
+		return cmp.Or(strings.TrimSpace(formatOutcomeColumn(l)), l.State)
+	}
+	if l.DiscardedAt.Before(l.ReplayedAt) {
+		slices.Reverse(events)
+	}
+	return strings.Join(events, ", then ")
+}
+
+func describeActor(user string, at time.Time) (text string) {
+	if user != "" {
+		text = " by " + term.Visible(user)
+	}
+	if !at.IsZero() {
+		text += " at " + at.UTC().Format(time.RFC3339)
+	}
+	return text
 }
 
 func (l *shownDeadLetter) formatText(explainCommand string) string {
@@ -192,15 +222,8 @@ func (l *shownDeadLetter) formatText(explainCommand string) string {
 	if l.DeliveryCount > 0 {
 		printField("attempts", fmt.Sprint(l.DeliveryCount))
 	}
-	printField("status", cmp.Or(strings.TrimSpace(formatOutcomeColumn(l.Letter)), l.State))
-	printField("copy", term.Visible(l.Copies))
-	if l.DiscardedBy != "" {
-		printField("user", "discarded by "+term.Visible(l.DiscardedBy))
-	}
+	printField("status", describeStatus(l.Letter))
 	printField("note", term.Visible(l.DiscardNote))
-	if l.ReplayedBy != "" {
-		printField("user", "replayed by "+term.Visible(l.ReplayedBy))
-	}
 	printField("history", explainCommand)
 
 	isEmpty := l.KeyBase64 == nil && l.ValueBase64 == nil && len(l.Headers) == 0
@@ -257,10 +280,7 @@ func (i *inspection) printShowSummary(readAll bool) {
 		i.cmd.PrintErrln("This is the first matching dead letter. --limit 0 prints all.")
 	case i.matched > i.shown:
 		i.cmd.PrintErrf("These are the first %d matching dead letters. --limit 0 prints all.\n", i.shown)
-	case i.shown > 0 || !readAll:
-	case i.noTopicReason != "":
-		i.cmd.PrintErrln("no dead letters: " + i.noTopicReason)
-	default:
-		i.cmd.PrintErrln("no matching dead letters in " + cmp.Or(strings.Join(i.topics, ", "), "the spool"))
+	case i.shown == 0 && readAll:
+		i.cmd.PrintErrln(i.describeNoDeadLetters())
 	}
 }

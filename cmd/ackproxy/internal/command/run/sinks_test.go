@@ -18,7 +18,7 @@ func TestOnlyLocalUsersLearnThePath(t *testing.T) {
 		t.Errorf("no absolute path: %s", body)
 	}
 
-	for _, path := range []string{"/sinks", "/rule-files"} {
+	for _, path := range []string{"/sinks", "/rule-files", "/dlq-clusters"} {
 		request, _ := http.NewRequest(http.MethodGet, "http://"+p.Admin+path, nil)
 		request.Host = "other.example"
 		answer, err := http.DefaultClient.Do(request)
