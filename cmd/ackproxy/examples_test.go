@@ -158,6 +158,7 @@ func (w *exampleWorld) run(t *testing.T, example string) (status int, output str
 	case args[0] == "live", args[0] == "demo":
 		args = append(args, "--admin", "127.0.0.1:0")
 	case strings.Contains(example, "--from"), strings.Contains(example, ".jsonl"):
+	case args[0] == "dlq" && (slices.Contains(args, "-c") || slices.Contains(args, "--bootstrap-server")):
 	case args[0] == "tail": // it may print nothing, so its request shows that it works
 		admin := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 			works()
