@@ -114,6 +114,8 @@ type Letter struct {
 
 	// State is open, unconfirmed, replayed, discarded or accepted. It is empty if the history was not read.
 	State string `json:"state,omitempty"`
+	// BeforeOldPosition says that a redrive without the history has read the record's dead letter.
+	BeforeOldPosition bool `json:"no_history,omitempty"`
 	// Cause says how the last delivery has ended, if it had no acknowledgement.
 	Cause       string `json:"cause,omitempty"`
 	DiscardNote string `json:"discard_note,omitempty"`

@@ -63,7 +63,7 @@ func (l *Letter) urgency() urgency {
 		return urgencyAcceptedLate
 	case l.IsOpen():
 		return urgencyOpen
-	case l.IsUnconfirmed() && !l.Uncertain:
+	case l.IsUnconfirmed() && l.BeforeOldPosition:
 		return urgencyNoHistory
 	case l.IsUnconfirmed() && l.isLimitKnown:
 		return urgencyBelowLimit

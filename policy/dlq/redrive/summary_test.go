@@ -29,7 +29,7 @@ func TestEachFailedRecordCountsOnce(t *testing.T) {
 		"a record in each state": {
 			[]Letter{letterOf(0, stateOpen, nil), letterOf(1, stateUnconfirmed, nil), letterOf(2, stateReplayed, nil),
 				letterOf(3, stateDiscarded, nil), letterOf(4, stateAccepted, nil)},
-			RecordCounts{Failed: 5, Open: 1, Unconfirmed: 1, Replayed: 1, Discarded: 1, Accepted: 1, NoHistory: 1},
+			RecordCounts{Failed: 5, Open: 1, Unconfirmed: 1, Replayed: 1, Discarded: 1, Accepted: 1, LimitUnknown: 1},
 		},
 		"replayed and discarded": {
 			[]Letter{letterOf(0, stateReplayed, func(l *Letter) { l.Discarded, l.ReturnedTo = true, "orders" })},
@@ -60,6 +60,12 @@ func TestEachFailedRecordCountsOnce(t *testing.T) {
 			[]Letter{letterOf(0, stateUnconfirmed, func(l *Letter) { l.Uncertain = true }),
 				letterOf(1, stateUnconfirmed, func(l *Letter) { l.Uncertain, l.isLimitKnown = true, true })},
 			RecordCounts{Failed: 2, Unconfirmed: 2, LimitUnknown: 1, BelowLimit: 1},
+		},
+		"uncertain, and before an old position": {
+			[]Letter{letterOf(0, stateUnconfirmed, func(l *Letter) {
+				l.Uncertain, l.isLimitKnown, l.BeforeOldPosition = true, true, true
+			})},
+			RecordCounts{Failed: 1, Unconfirmed: 1, NoHistory: 1},
 		},
 		"without the history": {
 			[]Letter{letterOf(0, "", nil), letterOf(0, "", nil)},

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -75,17 +76,32 @@ func TestAdviceForUnconfirmedLettersFitsTheirCause(t *testing.T) {
 }
 
 func TestAdviceForLettersThatARedriveWithoutTheHistoryHasPassed(t *testing.T) {
-	advise := func(counts redrive.RecordCounts) string {
-		var out strings.Builder
-		i := &inspection{cmd: newInspectCmd()}
-		i.printUnconfirmedRows(&out, []redrive.Row{{DLQ: "dlq.orders", Group: "billing", Records: counts}})
-		return out.String()
+	broker := withLetters(t, 3)
+	client, err := kgo.NewClient(kgo.SeedBrokers(broker))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+
+	var position kadm.Offsets
+	position.AddOffset("dlq.orders", 0, 2, -1)
+	if err := kadm.NewClient(client).CommitAllOffsets(t.Context(), "ackproxy-redrive.dlq.orders", position); err != nil {
+		t.Fatal(err)
 	}
 
-	got := advise(redrive.RecordCounts{Unconfirmed: 1, NoHistory: 1})
-	wantParts(t, got, "1 record of group", "--include no_history", "dlq discard")
-	wantNoParts(t, got, "delivery limit", "delivery_limit", "another cause")
-	wantParts(t, advise(redrive.RecordCounts{Unconfirmed: 2, NoHistory: 1, LimitUnknown: 1}), "another cause")
+	r := wantOutput(t, "", "inspect --bootstrap-server "+broker, 0,
+		"= 1 open + 2 unconfirmed", "--include no_history", "dlq discard")
+	wantNoParts(t, r.Out, "delivery limit", "delivery_limit", "another cause")
+	wantOutput(t, "", "show --filter offset=0 --bootstrap-server "+broker, 0, "unconfirmed: a redrive without the history")
+}
+
+func TestDiscardWarnsOfOtherCauses(t *testing.T) {
+	var out strings.Builder
+	i := &inspection{cmd: newInspectCmd()}
+	i.printUnconfirmedRows(&out, []redrive.Row{
+		{DLQ: "dlq.orders", Group: "billing", Records: redrive.RecordCounts{Unconfirmed: 2, NoHistory: 1, LimitUnknown: 1}},
+	})
+	wantParts(t, out.String(), "another cause")
 }
 
 func TestWithoutTheHistoryNothingIsCalledOpen(t *testing.T) {
