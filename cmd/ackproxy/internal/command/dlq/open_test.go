@@ -24,7 +24,7 @@ func TestOpenLettersInEachCommand(t *testing.T) {
 	run(`(?s)status +open.*history +ackproxy explain orders/0/0 --group billing`, "show")
 
 	const note = `paid by hand: $(id) "T-1"`
-	run(`1 replayed`, "redrive", "--filter", "offset=0")
+	run(`Replayed 1 `, "redrive", "--filter", "offset=0")
 	run(``, "discard", "--filter", "offset=1", "--note", note)
 	run(`(?s)client_reject +3 +1 +0 +1 +1 +0 +3h.*`+regexp.QuoteMeta(
 		"3 failed records = 1 open + 0 unconfirmed + 1 replayed + 1 discarded + 0 accepted later."), "inspect")
@@ -32,12 +32,12 @@ func TestOpenLettersInEachCommand(t *testing.T) {
 	run(`status +discarded by \S+ at 2\S+Z\n +note +`+regexp.QuoteMeta(note), "show", "--filter", "state=discarded")
 	run(`No matching dead letters`, "inspect", "--filter", "state=accepted")
 
-	run(`1 replayed`, "redrive", "--filter", "state=open")
+	run(`Replayed 1 `, "redrive", "--filter", "state=open")
 	if out := run(`(?s)client_reject +3 +0 +0 +2 +1 +0 +- .*None of these dead letters is open`, "inspect"); strings.Contains(out, "dlq redrive") {
 		t.Errorf("got a redrive command without open dead letters:\n%s", out)
 	}
 
-	run(`1 replayed`, "redrive", "--filter", "offset=1", "--include", "discarded")
+	run(`Replayed 1 `, "redrive", "--filter", "offset=1", "--include", "discarded")
 	run(`status +discarded by .*, then replayed to orders/0/\d by `, "show", "--filter", "offset=1")
 	run(`3 failed records = 0 open \+ 0 unconfirmed \+ 3 replayed \+ 0 discarded`, "inspect")
 }
