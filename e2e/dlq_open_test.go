@@ -59,7 +59,7 @@ func TestOpenDeadLetters(t *testing.T) {
 	wantOpen := func(n int, inReport string) {
 		t.Helper()
 		f.eventually("ackproxy dlq inspect -o json -c "+f.config+" --topic "+f.dlq+
-			` | grep -o '"open":[0-9]*' | awk -F: '{n += $2} END {print "sum " n "."}'`, fmt.Sprintf("sum %d.", n))
+			` | grep -o '"open":[0-9]*,"filters"' | awk -F: '{n += $2} END {print "sum " n "."}'`, fmt.Sprintf("sum %d.", n))
 		f.eventually("ackproxy report --group "+group+" --command-config "+counting+" "+f.proxy.Audit, inReport)
 		testkit.Within(t, time.Minute, "the only series of open dead letters", func() bool {
 			value, err := server.Value(f.ctx, "ackproxy_fleet_open_dead_letters")

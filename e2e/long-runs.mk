@@ -176,7 +176,7 @@ dlq-defaults: ## measurement: count lost records and needless dead letters of he
 redrive-scale: ## measurement: measure time and memory of a redrive of 100,000 and 1,000,000 dead letters, of scattered offsets, and the cost of small batches (5 minutes)
 	go test -timeout 30m -run '^$$' -bench Redrive -benchtime 1x ./e2e
 
-dlq-scale: ## measurement: measure the dlq commands with 100,000 and 1,000,000 dead letters, of which 100 are open, beside a bare reader (6 minutes, 3 GB)
+dlq-scale: ## measurement: measure the dlq commands with 100,000 and 1,000,000 dead letters, of which 100 are open, beside a bare reader (10 minutes, 3 GB)
 	go test -timeout 60m -run '^$$' -bench Commands -benchtime 1x ./e2e/dlqscale
 
 bench-fleet: ## measurement: measure journal, Kafka sink, fleet page and explain --from, with 10 million lines (10 minutes, 1 GB)
