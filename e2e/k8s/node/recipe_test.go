@@ -327,7 +327,7 @@ func auditsAndKeeps(t *testing.T, c *kafka.Cluster, dir string) {
 		t.Error("validate does not check what the page reads")
 	}
 	if !regexp.MustCompile(`Accounting +OK`).MatchString(out) ||
-		!regexp.MustCompile(fmt.Sprintf(`dlq\.orders .* full +\d+ +%d `, len(want))).MatchString(out) {
+		!regexp.MustCompile(fmt.Sprintf(`dlq\.orders +\S+ +\S+ +\S+ +%d .* complete `, len(want))).MatchString(out) {
 		t.Error("report or dlq inspect does not tell the result")
 	}
 	if restarts := run(t, "", "kubectl", "get", "pod", "-l", "app=billing", "-o", "jsonpath={..initContainerStatuses[0].restartCount}"); restarts != "0 0" {

@@ -16,6 +16,7 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -81,6 +82,8 @@ type Entry struct {
 	ForGroups GroupList
 	// Originals is set for Copies since 0.16.0.
 	Originals Originals
+	// WrittenAt is the timestamp of the record that Parse has read.
+	WrittenAt time.Time
 	// Claim ties a Replayed entry to its Intent. It is empty before 0.17.0.
 	Claim string
 	// LeaderEpoch is for ClosedUntil, and shows whether the partition was truncated since. It may be empty.
@@ -192,6 +195,7 @@ func Parse(r *kgo.Record) (Entry, error) {
 		Note:      username.CleanText(headerValue(r, noteHeader), MaxNoteBytes),
 		ForGroups: GroupList(headerValue(r, groupsHeader)),
 		Originals: parseOriginals(headerValue(r, originalsHeader)),
+		WrittenAt: r.Timestamp,
 
 		MaxDeliveryCount: int16(maxDeliveryCount),
 		Claim:            headerValue(r, claimHeader),
