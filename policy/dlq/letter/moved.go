@@ -38,6 +38,6 @@ func FirstOffset(headers []policy.RecordHeader, offset int64) int64 {
 // readAppendedTime reads what WithTime has added to a dead letter whose other headers of ackproxy are outdated.
 func (i *Info) readAppendedTime(headers []policy.RecordHeader) {
 	if last := headers[len(headers)-1]; last.Key == HeaderTime {
-		i.parseAckproxyHeader(last.Key, string(last.Value))
+		i.parseAckproxyHeader(last.Key, last.Value)
 	}
 }
