@@ -136,7 +136,7 @@ func useOneSetOfCredentials(t *testing.T, propertiesOf func(*dlqFixture) string)
 	if out := f.command("report"+from, 0, name); strings.Contains(out, "set the brokers and the credentials") {
 		t.Errorf("want report to reach the brokers:\n%s", out)
 	}
-	f.command("dlq redrive --topic "+f.dlq+flag, 0, " 1 replayed")
+	f.command("dlq redrive --topic "+f.dlq+flag, 0, "Replayed 1 ")
 	f.read(f.topic, 2)
 	if log := f.proxy.Logs(1000); regexp.MustCompile(`\$\{x}|for-trust|s3cret|assumed`).MatchString(log) {
 		t.Errorf("want neither a secret nor an assumed limit in the log:\n%s", log)

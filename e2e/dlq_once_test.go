@@ -23,7 +23,7 @@ const redriveHistory = "ackproxy-redrive.history"
 // TestRedriveOnce tries the ways in which a record can have several dead letters, or one that is no longer right.
 func TestRedriveOnce(t *testing.T) {
 	dlqCases(t, sharedCluster(t, oneBroker), map[string]func(*dlqFixture){
-		"late": lateRejects, "accepted": acceptedAfterLateReject, "groups": severalGroups, "positions": otherPositions,
+		"late": lateRejects, "accepted": acceptedAfterLateReject, "groups": severalGroups, "flags": otherFlags,
 		"compacted": compactedTarget, "hops": hopsOfBrokerLetters,
 	})
 }
@@ -45,7 +45,7 @@ func lateRejects(f *dlqFixture) {
 		f.rejectLate(member, n+1)
 	}
 	testkit.Within(f.T, time.Minute, "three dead letters", func() bool { return f.metric("letters_total") >= 3 })
-	f.redrive("", 0, " 1 replayed", " duplicates")
+	f.redrive("", 0, "Replayed 1 ", "another dead letter of the same job")
 	f.read(f.topic, 2)
 }
 
@@ -59,7 +59,7 @@ func acceptedAfterLateReject(f *dlqFixture) {
 		all, _ := deadletter.Read(f.ctx, f.cluster.Bootstrap(), redriveHistory) // it may not exist yet
 		return f.metric("letters_total") > 0 && slices.ContainsFunc(all, func(r *kgo.Record) bool { return bytes.HasSuffix(r.Key, []byte(member.Group)) })
 	})
-	f.redrive("", 0, " 0 replayed", "accepted the record later")
+	f.redrive("", 0, "Replayed 0 ", "the group has finished the job since")
 	f.read(f.topic, 1)
 }
 
@@ -85,34 +85,27 @@ func severalGroups(f *dlqFixture) {
 	retrier := retry.join("retrier") // it stops before it has had a record
 	_, err = retrier.Ask(&kmsg.ShareGroupHeartbeatRequest{Version: 1, GroupID: retrier.Group, MemberID: retrier.ID, MemberEpoch: -1})
 	f.must(err)
-	f.redrive("--to "+retry.topic, 0, "(1 to "+retry.topic)
+	f.redrive("--to "+retry.topic, 0, "Replayed 1 dead letter from "+f.dlq+" to "+retry.topic+".")
 
 	for _, flags := range []string{"--ignore-groups --dry-run", "--ignore-groups"} {
-		f.redrive(flags, 0, "(1 to "+f.topic, ": "+f.topic+"-c, "+f.topic+"-d (", "--to")
+		f.redrive(flags, 0, " 1 dead letter from "+f.dlq+" to "+f.topic+".", ": "+f.topic+"-c, "+f.topic+"-d. ", "--to")
 	}
 	f.read(f.topic, 2)
 }
 
-func otherPositions(f *dlqFixture) {
+func otherFlags(f *dlqFixture) {
 	f.start("")
 	f.produce(kgo.KeyStringRecord("a", "1"), kgo.KeyStringRecord("b", "2"), kgo.KeyStringRecord("c", "3"))
 	f.settle(f.join("g"), 3, policy.Reject)
 	id, _ := deadletter.Header(f.read(f.dlq, 3)[0], "ackproxy.dlq.id")
-	f.redrive("--filter id="+id, 0, " 1 replayed")
+	f.redrive("--filter id="+id, 0, "Replayed 1 ")
 	f.command("dlq inspect --letters --filter key=a -c "+f.config+" --topic "+f.dlq, 0, "replayed to "+f.topic)
-	f.redrive("", 0, " 2 replayed")
-	group := "ackproxy-redrive." + f.dlq
-	_, err := f.cluster.Admin().LeaveGroup(f.ctx, kadm.LeaveGroup(group).InstanceIDs(group)) // instead of waiting for its time-out
-	f.must(err)
-	testkit.Within(f.T, time.Minute, "the position to be deleted", func() bool {
-		_, err := f.cluster.Admin().DeleteGroup(f.ctx, group)
-		return err == nil
-	})
-	f.redrive("", 0, "3 records read, 0 replayed")
+	f.redrive("", 0, "Replayed 2 ")
+	f.redrive("", 0, "Replayed 0 ", "none of the selected dead letters is open")
 	f.redrive("--afresh "+f.topic+"-g", 1, "group of an application")
 	f.redrive("--afresh "+f.join("idle").Group, 1, "group of an application")
-	f.redrive("--ignore-groups --afresh afresh", 0, " 3 replayed")
-	f.redrive("--max-hops 5 --afresh afresh", 0, " 0 replayed")
+	f.redrive("--ignore-groups --afresh afresh", 0, "Replayed 3 ")
+	f.redrive("--max-hops 5 --afresh afresh", 0, "Replayed 0 ")
 	f.read(f.topic, 9)
 }
 
@@ -122,11 +115,11 @@ func compactedTarget(f *dlqFixture) {
 	f.settle(f.join("g"), 3, policy.Reject)
 	f.produce(kgo.KeyStringRecord("changed", "2"), &kgo.Record{Key: []byte("deleted")})
 	f.read(f.dlq, 3)
-	f.redrive("", 1, " 1 replayed", "2 skipped: their topic is compacted")
+	f.redrive("", 1, "Replayed 1 ", "2 skipped: the topic is compacted")
 	if last := f.read(f.topic, 6)[5]; string(last.Key) != "same" {
 		f.Errorf("%q was returned", last.Key)
 	}
-	f.redrive("--overwrite", 0, " 2 replayed")
+	f.redrive("--overwrite", 0, "Replayed 2 ")
 }
 
 // hopsOfBrokerLetters lets the broker write the dead letters of a record that is always rejected.
@@ -136,7 +129,7 @@ func hopsOfBrokerLetters(f *dlqFixture) {
 	f.produce(kgo.StringRecord("v"))
 	direct := deadletter.Consumer{Bootstrap: f.cluster.Bootstrap(), Topic: f.topic,
 		Group: group(f.T, f.cluster, "g", map[string]string{queueTopic: f.dlq, queueCopies: "true"})}
-	for status, text := range []string{" 1 replayed", "1 skipped: more hops"} {
+	for status, text := range []string{"Replayed 1 ", "1 skipped: the job has failed again"} {
 		_, err := direct.Settle(f.ctx, 1)
 		f.must(err)
 		f.read(f.dlq, status+1)

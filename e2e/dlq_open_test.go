@@ -81,8 +81,8 @@ func TestOpenDeadLetters(t *testing.T) {
 
 	f.command("dlq discard -c "+f.config+" --topic "+f.dlq+" --filter offset=0 --note refunded", 0)
 	wantOpen(3, "3 dead letters")
-	f.redrive("", 0, " 3 replayed")
-	f.redrive("", 0, " 0 replayed")
+	f.redrive("", 0, "Replayed 3 ")
+	f.redrive("", 0, "Replayed 0 ")
 	wantOpen(0, "No dead letter is open")
 
 	worker := f.member(group)

@@ -70,7 +70,7 @@ func TestPlainReaders(t *testing.T) {
 	must(err)
 	command, _ := redrive(t, c, letters)
 	must(command.Wait(ctx))
-	produce(source, 1, kgo.NoCompression()) // readers must get past the transaction's marker
+	produce(source, 1, kgo.NoCompression()) // readers must get past the copies
 
 	for name, reader := range readers {
 		read := func(topic string, count int) (sizes []string, complaints string) {

@@ -41,7 +41,7 @@ func BenchmarkRedrive(b *testing.B) {
 				b.StartTimer()
 				cmd := exec.CommandContext(b.Context(), program, "dlq", "redrive", "--bootstrap", c.Bootstrap(), "--topic", "dlq."+topic, "--batch-records", fmt.Sprint(one.batch))
 				out, peak, err := runWithPeak(cmd)
-				if err != nil || !strings.Contains(out, fmt.Sprintf(" %d replayed", one.letters)) {
+				if err != nil || !strings.Contains(out, fmt.Sprintf("Replayed %d ", one.letters)) {
 					b.Fatalf("%v\n%.2000s", err, out)
 				}
 				b.ReportMetric(peak/1024, "peak-MiB")

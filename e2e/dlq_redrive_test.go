@@ -2,16 +2,13 @@ package e2e
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"math/rand/v2"
 	"os"
 	"strconv"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/ackproxy/ackproxy/e2e/deadletter"
@@ -32,100 +29,6 @@ func number(t *testing.T, name string, otherwise int) int {
 		t.Fatalf("%s is %q, want a whole number of at least 1", name, s)
 	}
 	return n
-}
-
-// TestRedriveKilled redrives dead letters with a program that is killed at random moments and started again. Each
-// record comes back exactly once. If it is rejected again, its dead letter has one set of headers, and one more hop.
-func TestRedriveKilled(t *testing.T) {
-	letters, kills := number(t, "E2E_DLQ_LETTERS", 4000), number(t, "E2E_DLQ_KILLS", 5)
-	c := sharedCluster(t, oneBroker)
-	name, _ := topic(t, c)
-	if _, err := c.CreateTopic(t.Context(), "dlq."+name, partitions); err != nil {
-		t.Fatal(err)
-	}
-	each := letters / partitions
-	letters = each * partitions
-	if err := c.Produce(t.Context(), name, partitions, each); err != nil {
-		t.Fatal(err)
-	}
-	g := group(t, c, "g", nil)
-	ctx := within(t, time.Minute+time.Duration(letters)*2*time.Millisecond)
-	p := proxy(t, c, gateway.Options{Args: deadLetters(t, c, "", nil)})
-	began := time.Now()
-	reject := deadletter.Consumer{Bootstrap: p.Bootstrap(), Group: g, Topic: name}
-	if _, err := reject.Settle(ctx, letters); err != nil {
-		t.Fatal(err)
-	}
-	t.Logf("%d records were rejected in %v", letters, time.Since(began).Round(time.Millisecond))
-
-	began = time.Now()
-	killed := redriveKilled(t, c, name, kills)
-	t.Logf("redriven in %v, %d of %d kills", time.Since(began).Round(time.Millisecond), killed, kills)
-	if killed == 0 {
-		t.Error("no redrive was killed")
-	}
-	onceBack(t, ctx, c, name, letters)
-	ends, err := c.Admin().ListEndOffsets(ctx, name)
-	if err != nil {
-		t.Fatal(err)
-	}
-	offsets := -int64(2 * letters)
-	ends.Each(func(o kadm.ListedOffset) { offsets += o.Offset })
-	t.Logf("%d offsets are markers, or of transactions that a kill ended", offsets)
-
-	again := deadletter.Consumer{Bootstrap: p.Bootstrap(), Group: g, Topic: name, Poll: 50}
-	if _, err := again.Settle(ctx, 100); err != nil {
-		t.Fatal(err)
-	}
-	twice(t, ctx, c, name)
-}
-
-// redriveKilled redrives dead letters to a topic. It kills the program at random moments and starts it again, then lets
-// it finish. Every second kill comes at any time of the run, the others soon after the program wrote something.
-func redriveKilled(t *testing.T, c *kafka.Cluster, topic string, kills int) (killed int) {
-	t.Helper()
-	for {
-		r, log := redrive(t, c, "dlq."+topic, "--batch-records", "100") // the test of crashes has the default
-		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
-		done := make(chan error)
-		go func() { done <- r.Wait(ctx) }() // kills the program when ctx ends
-		var err error
-		if killed < kills {
-			if killed%2 == 1 {
-				written(ctx, c, topic, r)
-			}
-			select {
-			case err = <-done:
-			case <-time.After(rand.N([]time.Duration{300 * time.Millisecond, 30 * time.Millisecond}[killed%2])):
-				killed++
-				cancel()
-				err = errors.Join(<-done, ctx.Err())
-			}
-		} else {
-			err = <-done
-		}
-		cancel()
-		switch {
-		case err == nil:
-			return killed
-		case !errors.Is(err, context.Canceled):
-			t.Fatalf("redrive: %v\n%s", err, kafka.Tail(log, 10))
-		}
-	}
-}
-
-// written returns as soon as the topic has more records, or p has ended.
-func written(ctx context.Context, c *kafka.Cluster, topic string, p *kafka.Process) {
-	end := int64(-1)
-	_ = p.Until(ctx, "records", func(ctx context.Context) bool { // errors show up elsewhere
-		now := int64(0)
-		ends, err := c.Admin().ListEndOffsets(ctx, topic)
-		ends.Each(func(o kadm.ListedOffset) { now += o.Offset })
-		if end < 0 {
-			end = now
-		}
-		return err == nil && now > end
-	})
 }
 
 // redrive starts the program and returns the path of its log.
@@ -227,8 +130,8 @@ func deadLetters(t *testing.T, c *kafka.Cluster, keepRecords string, further map
 	return args
 }
 
-// TestRedriveTwice: of two redrives at the same time, the later one ends the earlier one, which reports it. Each record
-// comes back once.
+// TestRedriveTwice: two redrives at the same time both succeed, and each record comes back once. If it is rejected again,
+// its dead letter has one set of headers, and one more hop.
 func TestRedriveTwice(t *testing.T) {
 	c := sharedCluster(t, oneBroker)
 	ctx := within(t, time.Minute)
@@ -254,10 +157,16 @@ func TestRedriveTwice(t *testing.T) {
 	if err := fast.Wait(ctx); err != nil {
 		t.Errorf("the second redrive: %v\n%s", err, kafka.Tail(fastLog, 5))
 	}
-	if err := slow.Wait(ctx); err == nil || !strings.Contains(kafka.Tail(slowLog, 1), "another redrive") {
+	if err := slow.Wait(ctx); err != nil {
 		t.Errorf("the first redrive: %v\n%s", err, kafka.Tail(slowLog, 5))
 	}
 	onceBack(t, ctx, c, name, partitions*each)
+
+	reject.Poll = 50
+	if _, err := reject.Settle(ctx, 100); err != nil {
+		t.Fatal(err)
+	}
+	twice(t, ctx, c, name)
 }
 
 // TestRedriveOlder repeats a redrive with a minimum age while records are rejected. Each record reaches the other topic
@@ -279,7 +188,7 @@ func TestRedriveOlder(t *testing.T) {
 		if err := r.Wait(ctx); err != nil {
 			t.Fatalf("redrive: %v\n%s", err, kafka.Tail(log, 5))
 		}
-		return kafka.Tail(log, 5)
+		return kafka.Tail(log, 20)
 	}
 	stayed := false
 	var said []string
@@ -333,7 +242,7 @@ func TestRedriveAgain(t *testing.T) {
 		}
 		for _, want := range []int{each, 0} {
 			r, log := redrive(t, c, "dlq."+name)
-			if err := r.Wait(ctx); err != nil || !strings.Contains(kafka.Tail(log, 5), fmt.Sprintf("%d replayed", want)) {
+			if err := r.Wait(ctx); err != nil || !strings.Contains(kafka.Tail(log, 20), fmt.Sprintf("Replayed %d ", want)) {
 				t.Fatalf("round %d, %d to bring back: %v\n%s", round, want, err, kafka.Tail(log, 5))
 			}
 		}

@@ -83,7 +83,7 @@ func BenchmarkRedriveScattered(b *testing.B) {
 			"--reread", "orders", "--batch-records", "1000", "--afresh", fmt.Sprint("memory-", i))
 		cmd.Stdin = bytes.NewReader(list.Bytes())
 		out, peak, err := runWithPeak(cmd)
-		if err != nil || result.Redriven != listed || !strings.Contains(out, fmt.Sprintf(" %d replayed", listed)) {
+		if err != nil || result.Redriven != listed || !strings.Contains(out, fmt.Sprintf("Replayed %d ", listed)) {
 			b.Fatalf("got %+v, %v and %.2000s; want %d replayed by each run", result, err, out, listed)
 		}
 		b.ReportMetric(float64(fetches.Load()), "fetches")

@@ -59,7 +59,7 @@ func replayBrokersDeadLetters(f *dlqFixture) {
 	r := newLossRig(f, "", queueTopic+"="+f.dlq)
 	r.rejectHalf()
 	f.read(f.dlq, lossRecords/2)
-	r.paste(f.redrive("", 1, "10 skipped: without payload"))
+	r.paste(f.redrive("", 1, "10 skipped: the dead letter lacks the record"))
 	r.wantRecovered(0)
 }
 

@@ -21,19 +21,20 @@ import (
 
 // TestDeadLettersOnStrictBroker has a broker with OAuth, ACLs, and defaults that do not suit dead letters.
 func TestDeadLettersOnStrictBroker(t *testing.T) {
-	c := sharedCluster(t, kafka.Options{Version: kafka.Versions[0], Nodes: 1, Users: "guide,earlier"}) // no other test has these users, so none shares the broker
+	c := sharedCluster(t, kafka.Options{Version: kafka.Versions[0], Nodes: 1, Users: "guide,earlier,blind"}) // no other test has these users, so none shares the broker
 	f := newDLQFixture(t, c)
 	f.must(c.ShareGroup(f.ctx, f.topic+"-bounded-g", map[string]string{"share.delivery.count.limit": "8"})) // the broker refuses it after the restart
 	f.must(c.Nodes[0].Reconfigure(f.ctx, "group.share.max.delivery.count.limit=5", "group.share.delivery.count.limit=3",
 		"log.cleanup.policy=compact", "log.retention.bytes=1000", "log.segment.bytes=1048576"))
-	both := func() *kadm.ACLBuilder {
-		return kadm.NewACLs().Allow("User:guide", "User:earlier").AllowHosts("*").ResourcePatternType(kadm.ACLPatternLiteral)
+	literal := func(users ...string) *kadm.ACLBuilder {
+		return kadm.NewACLs().Allow(users...).AllowHosts("*").ResourcePatternType(kadm.ACLPatternLiteral)
 	}
-	prefixed := func() *kadm.ACLBuilder { return both().ResourcePatternType(kadm.ACLPatternPrefixed) }
-	f.must(c.Allow(f.ctx, prefixed().Topics("dlq.").Operations(kadm.OpWrite, kadm.OpCreate), both().Topics("*").Operations(kadm.OpRead, kadm.OpDescribeConfigs),
-		both().Groups("*").Clusters().Operations(kadm.OpDescribeConfigs), prefixed().Groups("ackproxy-redrive.").Operations(kadm.OpRead),
+	all := func() *kadm.ACLBuilder { return literal("User:guide", "User:earlier", "User:blind") }
+	prefixed := func() *kadm.ACLBuilder { return all().ResourcePatternType(kadm.ACLPatternPrefixed) }
+	f.must(c.Allow(f.ctx, prefixed().Topics("dlq.").Operations(kadm.OpWrite, kadm.OpCreate), all().Topics("*").Operations(kadm.OpRead, kadm.OpDescribeConfigs),
+		all().Groups("*").Clusters().Operations(kadm.OpDescribeConfigs),
 		prefixed().TransactionalIDs("ackproxy-redrive.").Topics(f.topic).Operations(kadm.OpWrite),
-		both().Allow("User:guide").Topics(redriveHistory).Operations(kadm.OpWrite, kadm.OpCreate), both().Allow("User:guide").Groups("*").Operations(kadm.OpDescribe)))
+		literal("User:guide", "User:blind").Topics(redriveHistory).Operations(kadm.OpWrite, kadm.OpCreate), literal("User:guide").Groups("*").Operations(kadm.OpDescribe)))
 	tokens := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
 		user, secret, _ := q.BasicAuth()
 		if secret != "secret" || q.FormValue("grant_type") != "client_credentials" {
@@ -55,16 +56,16 @@ func TestDeadLettersOnStrictBroker(t *testing.T) {
 		"created": func(f *dlqFixture) {
 			f.startWithOAuth(guide, "max.message.bytes=10000000", "segment.bytes=100000000")
 			f.keeps(randomRecord(3_000_000), 1)
-			if out := f.redrive("", 0, " 1 replayed"); strings.Contains(out, "warning") {
+			if out := f.redrive("", 0, "Replayed 1 "); strings.Contains(out, "warning") {
 				f.Error(out)
 			}
-			f.redrive("--filter offset=0", 0, " 0 replayed")
+			f.redrive("--filter offset=0", 0, "Replayed 0 ")
 		},
 		"hidden-group": func(f *dlqFixture) {
-			f.startWithOAuth("token_file: " + f.file(unsignedToken("earlier")+"\n"))
+			f.startWithOAuth("token_file: " + f.file(unsignedToken("blind")+"\n"))
 			f.keeps(randomRecord(10), 1)
 			f.join("other")
-			f.redrive("--dry-run", 0, " 1 would be replayed", "groups that cannot be seen")
+			f.redrive("--dry-run", 0, "Would replay 1 ", "groups that cannot be seen")
 			f.produce(randomRecord(10))
 			f.settle(f.join("failing"), 2, policy.Reject)
 			f.read(f.dlq, 3)
@@ -73,8 +74,8 @@ func TestDeadLettersOnStrictBroker(t *testing.T) {
 		"no-history": func(f *dlqFixture) {
 			f.startWithOAuth("token_file: " + f.file(unsignedToken("earlier")+"\n"))
 			f.keeps(randomRecord(10), 1)
-			f.redrive("", 0, " 1 replayed", "Write and Create on the topic "+redriveHistory, "Describe on groups")
-			f.redrive("", 0, " 0 replayed")
+			f.redrive("", 1, "Write", redriveHistory)
+			f.read(f.topic, 1)
 		},
 	})
 }

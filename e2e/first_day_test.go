@@ -157,7 +157,7 @@ func followFirstDay(t *testing.T, existing existingACLs, login loginFunc) {
 		}
 		leave()
 	}
-	withoutAdvice("ackproxy dlq redrive"+operator, " 1 replayed")
+	withoutAdvice("ackproxy dlq redrive"+operator, "Replayed 1 ")
 	f.read("orders", 3)
 	withoutAdvice("ackproxy validate --online --from kafka:ackproxy.audit --dlq-prefix dlq. --command-config operator.properties")
 	if existing.protectsOrders {

@@ -13,7 +13,7 @@
 # longest first. Any other check runs alone. That is the place for one that fills the machine, because others have deadlines.
 WAITING = k8s-pods rules logins slow-brokers long-outage slow-dns keycloak withhold advice quiet
 BUSY = audit-truth frameworks k8s-api fleet chaos-fixtures chaos-spring simulation memory-limit \
-  crash chaos-runs restart incidents audit-faults machine-faults plugin-kill topic-names test-opensearch
+  redrive crash chaos-runs restart incidents audit-faults machine-faults plugin-kill topic-names test-opensearch
 RUNS ?= 100
 
 ##@ Long runs: traffic and rules
@@ -98,12 +98,19 @@ chaos-fixtures: ## check: run the pytest and JUnit examples of "chaos serve" wit
 	E2E_ALL_EXAMPLES=1 go test -v -count 1 -timeout 60m -run TestChaosServe ./e2e
 
 ##@ Long runs: dead letters and disks
-.PHONY: crash machine-faults long-outage memory-limit
+.PHONY: crash redrive machine-faults long-outage memory-limit
 
 BROKER ?= kfake
 crash.release = RUNS=30
 crash: ## check: kill ackproxy RUNS times (100), look for missing dead letters, and return them; BROKER=kafka uses a real broker
 	go run ./e2e/run crash -runs $(RUNS) -broker $(BROKER)
+
+redrive.release = RUNS=40 FREEZES=12
+redrive: FREEZES = 30
+redrive: ## check: kill a redrive RUNS times (100) and freeze it FREEZES times (30) on three brokers, and test its pace, beside the ackproxy OLD (10 minutes)
+	E2E_REDRIVE_KILLS=$(RUNS) E2E_REDRIVE_FREEZES=$(FREEZES) E2E_REDRIVE_SEED=$(SEED) \
+	  .ci/once go test -v -count 1 -timeout 60m -run TestRedriveUnderFaults ./e2e
+	E2E_OLD_ACKPROXY=$(OLD) .ci/once go test -tags rules -v -count 1 -parallel 1 -timeout 30m -run TestRedrivePace ./e2e
 
 machine-faults.needs = root runsc mkfs.ext4 fsfreeze
 machine-faults: ## check: run ackproxy in gVisor, on disks that fill, freeze and turn read-only, and kill it RUNS times (100); needs root, runsc and mkfs.ext4 (2 minutes)

@@ -93,15 +93,15 @@ func (f *dlqFixture) putLetters(group string, n int) {
 
 func redriveWithoutCoordinator(f *dlqFixture) {
 	f.putLetters("billing", 3)
-	f.command("dlq redrive --bootstrap "+f.cluster.Bootstrap()+" --topic "+f.dlq, 0, " 3 replayed")
+	f.command("dlq redrive --bootstrap "+f.cluster.Bootstrap()+" --topic "+f.dlq, 0, "Replayed 3 ")
 }
 
 // The member asks for 20 records at a time. A lock holds more, but not all. The test counts them, and times nothing.
 func redriveToSlowMember(f *dlqFixture) {
 	const records, maxPoll = 300, 20
-	name := group(f.T, f.cluster, "g", map[string]string{"share.isolation.level": "read_committed"})
+	name := group(f.T, f.cluster, "g", nil)
 	f.putLetters(name, records)
-	f.command("dlq redrive --bootstrap "+f.cluster.Bootstrap()+" --topic "+f.dlq, 0, " 300 replayed")
+	f.command("dlq redrive --bootstrap "+f.cluster.Bootstrap()+" --topic "+f.dlq, 0, "Replayed 300 ")
 	member := start(f.T, client.Spec{Kind: client.Java, Bootstrap: f.cluster.Bootstrap(), Topic: f.topic, Group: name, ID: "slow", Mode: client.ExplicitSync,
 		MaxPoll: maxPoll, Work: time.Millisecond, Count: records, Log: filepath.Join(dir(f.T), "slow.log")})
 	f.must(member.Wait(f.ctx))
@@ -200,7 +200,7 @@ func suggestedCommands(f *dlqFixture) {
 		f.eventually(suggestedLine.FindStringSubmatch(out)[1], f.topic+"/0/0, dead letter at "+f.dlq+"/0/0")
 	}
 	out := f.eventually("ackproxy dlq inspect --topic "+f.dlq+" -c "+reader, letter.MessageRejected)
-	f.eventually(suggestedLine.FindStringSubmatch(out)[1], " 1 would be replayed")
+	f.eventually(suggestedLine.FindStringSubmatch(out)[1], "Would replay 1 ")
 	f.eventually("ackproxy tail --type reject --since 1h --until 1ms"+from, "dead letter")
 }
 
@@ -213,7 +213,7 @@ func lateReleaseIsNoLoss(f *dlqFixture) {
 	f.eventually("cat "+f.proxy.Audit, "share.presumed_archived")
 	f.acknowledge(member, 1, policy.Release)
 	// The expired lock and the late Release can each write one.
-	f.eventually("ackproxy dlq redrive --dry-run -c "+f.config+" --topic "+f.dlq, " 1 would be replayed")
+	f.eventually("ackproxy dlq redrive --dry-run -c "+f.config+" --topic "+f.dlq, "Would replay 1 ")
 	if n := f.metric("lost_without_dlq_total"); n != 0 {
 		f.Errorf("%v records count as lost", n)
 	}

@@ -232,5 +232,5 @@ func (r *dnsRig) runCommands() {
 	shell := newShell(r.T, dir(r.T))
 	shell("ackproxy validate --online -c "+r.config, "DNS took")
 	shell("ackproxy status --from kafka:audit -c "+r.config, "running")
-	shell("ackproxy dlq redrive --topic dlq.orders --limit 1 --ignore-groups -c "+r.config, " 1 replayed")
+	shell("ackproxy dlq redrive --topic dlq.orders --limit 1 --ignore-groups -c "+r.config, "Replayed 1 ")
 }

@@ -7,6 +7,7 @@ import (
 	"math"
 	"math/rand/v2"
 	"net"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -72,9 +73,11 @@ func NewFake(slowPart float64) (*Fake, error) {
 	}
 	f.cluster = c
 	c.SetGroupConfigs(group, map[string]string{"share.auto.offset.reset": "earliest"})
+	lettersID := c.TopicInfo(letters).TopicID
+	isForLetters := func(t kmsg.ProduceRequestTopic) bool { return t.Topic == letters || t.TopicID == lettersID }
 	c.ControlKey(int16(kmsg.Produce), func(r kmsg.Request) (kmsg.Response, error, bool) {
 		c.KeepControl()
-		if q := r.(*kmsg.ProduceRequest); q.Acks == -1 && q.TransactionID == nil && rand.Float64() < slowPart { // a redrive has transactions
+		if q := r.(*kmsg.ProduceRequest); q.Acks == -1 && slices.ContainsFunc(q.Topics, isForLetters) && rand.Float64() < slowPart {
 			c.SleepControl(func() { time.Sleep(slow) })
 		}
 		return nil, nil, false

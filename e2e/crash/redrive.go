@@ -43,7 +43,7 @@ func (r *run) redrive(ctx context.Context, bootstrap string, report *Report) err
 			report.RedriveKills++
 		}
 	}
-	// A run with another position must find everything returned. It also waits until the last commit is complete.
+	// A run with other flags must find everything returned.
 	out, err := exec.CommandContext(ctx, program, "dlq", "redrive", "--bootstrap", bootstrap, "--topic", letters, "--filter", "group="+group).CombinedOutput()
 	if err != nil {
 		return fmt.Errorf("redrive with a filter: %w\n%s", err, out)

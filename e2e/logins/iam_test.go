@@ -149,7 +149,7 @@ func TestIAM(t *testing.T) {
 	check(t, kafka.Sleep(t.Context(), time.Until(end)+time.Second))
 	round()
 
-	if out := reader("dlq", "redrive", "--topic", "dlq.orders", "--limit", "1"); !bytes.Contains(out, []byte(" 1 replayed")) {
+	if out := reader("dlq", "redrive", "--topic", "dlq.orders", "--limit", "1"); !bytes.Contains(out, []byte("Replayed 1 ")) {
 		t.Errorf("got the redrive's output %q, want 1 replayed", out)
 	}
 }

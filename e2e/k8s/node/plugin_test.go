@@ -77,7 +77,7 @@ func TestPluginInPods(t *testing.T) {
 	do("kubectl ackproxy resume billing -n default", "resumed")
 
 	do("kubectl ackproxy dlq show --topic dlq.orders --filter key=kept", "value-of-kept")
-	do("kubectl ackproxy dlq redrive --topic dlq.orders --filter key=kept", " 1 replayed")
+	do("kubectl ackproxy dlq redrive --topic dlq.orders --filter key=kept", "Replayed 1 ")
 	do("timeout -s INT 15 kubectl ackproxy dlq redrive --topic dlq.orders --rate 1 || echo status $?", "status 124")
 	do(blockOf(t, "/docs/reference/kubectl.md", "dlq show"), "value-of-")
 	do(block(t, "kubectl ackproxy report"), "ackproxy.audit: ok")
@@ -85,7 +85,7 @@ func TestPluginInPods(t *testing.T) {
 
 	do(awaitReport(`kubectl ackproxy .*--records lost .*> .*`, func() {}), "")
 	replay := awaitReport(`kubectl ackproxy .*dlq redrive .*--records .*`, func() {})
-	do(strings.ReplaceAll(replay, " --dry-run", ""), " 1 replayed")
+	do(strings.ReplaceAll(replay, " --dry-run", ""), "Replayed 1 ")
 	copies := map[string]int{}
 	consume(t, c, "orders", func(r *kgo.Record) bool {
 		copies[string(r.Value)]++

@@ -124,7 +124,7 @@ func TestStrimziInPods(t *testing.T) {
 		t.Errorf("got failed verifications, want none during the replacement:\n%s", failures)
 	}
 
-	pods.do(t, "kubectl ackproxy dlq redrive --topic dlq.orders --filter offset=0", " 1 replayed")
+	pods.do(t, "kubectl ackproxy dlq redrive --topic dlq.orders --filter offset=0", "Replayed 1 ")
 	if after := script(t, dir, processes); after != before || strings.Count(before, "containerd://") != 2 {
 		t.Errorf("got the containers %q and then %q, want the same sidecar and web UI", before, after)
 	}

@@ -123,7 +123,7 @@ func (s teams) handleIncident(t *testing.T) {
 	s.do(t, asEngineer+blockOf(t, "/docs/teams.md", "dlq show"), "value-of-orders")
 	s.do(t, dlq+"inspect", "dlq.orders")
 	s.do(t, dlq+"discard --topic dlq.orders --filter offset=0", "orders/0/0")
-	s.do(t, dlq+"redrive --topic dlq.orders --filter offset=1", " 1 replayed")
+	s.do(t, dlq+"redrive --topic dlq.orders --filter offset=1", "Replayed 1 ")
 	s.do(t, dlq+"show --topic dlq.orders --filter offset=0", "engineer")
 	s.do(t, asEngineer+"kubectl ackproxy explain orders/0/1", "engineer")
 }
