@@ -270,7 +270,7 @@ func TestDeadLettersPage(t *testing.T) {
 	}
 
 	r = clitest.InProcess(t, "dlq", "redrive", "-c", file, "--topic", "dlq.orders", "--dry-run")
-	if r.Status != 0 || r.Out != "dlq.orders: 1 record read, 1 would be replayed (1 to orders)\n" {
+	if r.Status != 0 || r.Out != "Would replay 1 dead letter from dlq.orders to orders.\n" {
 		t.Errorf("dlq redrive --dry-run: got status %d and\n%s%s\nwant 0 and one record to replay to orders",
 			r.Status, r.Out, r.Err)
 	}

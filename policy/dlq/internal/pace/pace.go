@@ -159,4 +159,6 @@ func window(before, now sample, members int, lock time.Duration) int64 {
 }
 
 // Pause returns how long to wait before Room is worth another call.
-func (p *Pacer) Pause() time.Duration { return min(max(time.Since(p.progressAt)/2, minPause), maxPause) }
+func (p *Pacer) Pause() time.Duration {
+	return min(max(time.Since(p.progressAt)/2, minPause), maxPause)
+}

@@ -36,7 +36,7 @@ import (
 func New() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "dlq",
-		Short: "Inspect, show, discard and replay dead letters",
+		Short: "Inspect, replay, discard and delete dead letters",
 		Long: `A dead letter is the copy of a record that a share group has failed to process. It is open until
 you replay or discard it. Start with "ackproxy dlq inspect": it says what is still open and why, and
 prints the next command.` + clusterHelp,

@@ -167,14 +167,14 @@ func TestDLQRedrive(t *testing.T) {
 	for range 2 {
 		if r := clitest.InProcess(t, "dlq", "redrive", "--bootstrap", at, "--topic", "dlq.orders", "--filter",
 			"older=4h"); r.Status != 0 ||
-			r.Out != "dlq.orders: 0 records read, 0 replayed\n  5 left for a later run: not old enough yet, or behind a dead letter that is not\n" {
+			r.Out != "Replayed 0 dead letters from dlq.orders.\n  5 left for a later run: too new for --filter older\n" {
 			t.Errorf("got status %d, want 0 and 5 left for later: %s%s", r.Status, r.Out, r.Err)
 		}
 	}
 
 	if r := clitest.InProcess(t, "dlq", "redrive", "--bootstrap", at, "--topic", "dlq.orders",
 		"--dry-run"); r.Status != 0 ||
-		r.Out != "dlq.orders: 5 records read, 5 would be replayed (5 to orders)\n" {
+		r.Out != "Would replay 5 dead letters from dlq.orders to orders.\n" {
 		t.Errorf("got status %d, want 0 and 5 that would be replayed: %s%s", r.Status, r.Out, r.Err)
 	}
 
@@ -185,7 +185,7 @@ func TestDLQRedrive(t *testing.T) {
 		t.Errorf("want 5 replayed to orders, got status %d: %s%s (error %v)", r.Status, r.Out, r.Err, err)
 	}
 	if r = clitest.InProcess(t, "dlq", "redrive", "--bootstrap", at, "--topic", "dlq.orders"); r.Status != 0 ||
-		r.Out != "dlq.orders: 0 records read, 0 replayed\n  the topic has no unread dead letters (a redrive skips any that an earlier run has read)\n" {
+		r.Out != "Replayed 0 dead letters from dlq.orders: none of the selected dead letters is open.\n" {
 		t.Errorf("second run: got status %d, want 0 and nothing replayed: %s%s", r.Status, r.Out, r.Err)
 	}
 
@@ -212,8 +212,7 @@ func TestAge(t *testing.T) {
 	}
 }
 
-// Letters that cannot be returned do not block others. The exit status reports them once, and a filter can choose them
-// again.
+// Letters that cannot be returned do not block others. The exit status reports them until they are settled.
 func TestDLQRedriveLeft(t *testing.T) {
 	at := withLetters(t, 2)
 	cl, err := kgo.NewClient(kgo.SeedBrokers(at))
@@ -241,21 +240,22 @@ func TestDLQRedriveLeft(t *testing.T) {
 		}
 	}
 
-	const left = "\n  1 skipped: its topic is missing\n"
-	redrive(1, "dlq.orders: 3 records read, 2 would be replayed (2 to orders)"+left,
-		"ackproxy: 1 dead letter of dlq.orders was skipped", "--dry-run")
-	redrive(1, "dlq.orders: 3 records read, 2 replayed (2 to orders)"+left,
-		"ackproxy: 1 dead letter of dlq.orders was skipped")
-	redrive(0, "dlq.orders: 0 records read, 0 replayed\n", "")
+	const left = "\n  1 skipped: the source topic does not exist."
+	redrive(1, "Would replay 2 dead letters from dlq.orders to orders."+left,
+		"ackproxy: 1 dead letter of dlq.orders would not be replayed", "--dry-run")
+	redrive(1, "Replayed 2 dead letters from dlq.orders to orders."+left,
+		"ackproxy: 1 dead letter of dlq.orders was not replayed")
+	redrive(1, "Replayed 0 dead letters from dlq.orders."+left, "  ackproxy dlq discard ")
 	redrive(2, "", "ackproxy: --topic: a run reads one topic", "--topic", "dlq.other")
-	redrive(0, "dlq.orders: 3 records read, 0 replayed\n", "warning: the filters match none", "--filter", "key=a,b")
+	redrive(0, "Replayed 0 dead letters", "warning: the filters match no open", "--filter", "key=a,b")
 
 	if r := clitest.InProcess(t, "dlq", "redrive", "--bootstrap", at, "--topic", "orders"); r.Status != 1 ||
-		!strings.Contains(r.Out, "2 skipped: not dead letters") {
+		!strings.Contains(r.Out, "2 ignored: not dead letters") {
 		t.Errorf("replayed records: got status %d, want 1 and 2 skipped as not dead letters: %s%s",
 			r.Status, r.Out, r.Err)
 	}
-	redrive(0, "dlq.orders: 3 records read, 1 replayed (1 to orders)\n", "", "--filter", "topic=gone", "--to", "orders")
+	redrive(0, "Replayed 1 dead letter from dlq.orders to orders.\n", "", "--filter", "topic=gone", "--to", "orders")
+	redrive(0, "Replayed 0 dead letters from dlq.orders: none", "")
 }
 
 // Text from clients can neither forge lines nor control the terminal.

@@ -75,7 +75,7 @@ func TestRowsByMessage(t *testing.T) {
 
 	for i, args := range commands {
 		if r := clitest.InProcess(t, args...); r.Status != 0 ||
-			!strings.Contains(r.Out, fmt.Sprintf(", %d would be replayed", rows[i].letters)) {
+			!strings.Contains(r.Out, fmt.Sprintf("Would replay %d dead letter", rows[i].letters)) {
 			t.Errorf("%q: got %+v, want %d that would be replayed", args, r, rows[i].letters)
 		}
 	}
@@ -145,9 +145,9 @@ func TestCommandsThatCouldDoNothing(t *testing.T) {
 		run("inspect", "dlq.orders", filters, 0, "billing")
 	}
 
-	run("redrive", "orders", "", 0, "0 records read")
-	run("redrive", "dlq.orders", "offset.in=0,2", 0, " 2 replayed")
-	run("redrive", "dlq.orders", "offset.in=0,2", 0, " 0 replayed")
+	run("redrive", "orders", "", 0, "Replayed 0 dead letters")
+	run("redrive", "dlq.orders", "offset.in=0,2", 0, "Replayed 2 ")
+	run("redrive", "dlq.orders", "offset.in=0,2", 0, "Replayed 0 ")
 
 	broker = withLetters(t, 0)
 	client, _ := kgo.NewClient(kgo.SeedBrokers(broker))

@@ -58,7 +58,7 @@ func TestRowsMentionOnlyWhatIsUnusual(t *testing.T) {
 
 func TestOneRecordIsSingular(t *testing.T) {
 	at := withLetters(t, 1)
-	for command, want := range map[string]string{"redrive": ": 1 record read", "discard": "1 dead letter in"} {
+	for command, want := range map[string]string{"redrive": "1 dead letter from", "discard": "1 dead letter in"} {
 		r := clitest.InProcess(t, "dlq", command, "--bootstrap", at, "--topic", "dlq.orders", "--dry-run",
 			"--filter", "topic=orders")
 		if !strings.Contains(r.Out, want) {

@@ -20,10 +20,8 @@ func TestRedriveEndsIfTheBrokerDies(t *testing.T) {
 	cli.BrokerWaitLimits = brokerwait.Limits{Warn: time.Second, GiveUp: 3 * time.Second}
 	defer func() { cli.BrokerWaitLimits = brokerwait.DefaultLimits }()
 
-	for key, want := range map[kmsg.Key]string{
-		kmsg.Produce: "run the command again to continue",
-		kmsg.EndTxn:  "the outcome of the last commit is unknown",
-	} {
+	const want = "run the command again to continue"
+	for _, key := range []kmsg.Key{kmsg.Produce, kmsg.EndTxn} {
 		broker := brokerWithLetters(t, 3)
 		at := broker.ListenAddrs()[0]
 		broker.ControlKey(int16(key), func(kmsg.Request) (kmsg.Response, error, bool) {

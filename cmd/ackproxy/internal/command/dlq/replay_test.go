@@ -38,9 +38,9 @@ func TestShowDiscardAndReplay(t *testing.T) {
 	wantOutput(t, "", "discard --filter offset=3"+at, 0,
 		"Discarded 1 dead letter in topic \"dlq.orders\".\n  record orders/0/3, for group \"billing\"\n")
 	wantOutput(t, "", "inspect -o json"+at, 0, `"discarded":1`, `"topic=orders"`)
-	wantOutput(t, "", "redrive --limit 2"+at, 0, " 2 replayed", "stopped at --limit")
-	wantOutput(t, "", "redrive"+at, 0, " 9 replayed", "1 discarded")
-	wantOutput(t, "", "redrive --include discarded"+at, 0, " 1 replayed")
+	wantOutput(t, "", "redrive --limit 2"+at, 0, "Replayed 2 ", "Stopped at --limit")
+	wantOutput(t, "", "redrive"+at, 0, "Replayed 9 ", "1 not needed: discarded")
+	wantOutput(t, "", "redrive --include discarded"+at, 0, "Replayed 1 ")
 }
 
 func TestFormatBytes(t *testing.T) {
@@ -58,7 +58,7 @@ const listLine = `{"topic":"orders","partition":0,"first":0,"last":1}`
 
 func TestListIsCheckedBeforeAnyReplay(t *testing.T) {
 	at := " --bootstrap " + withLetters(t, 2)
-	wantOutput(t, "", "redrive --topic dlq.orders"+at, 0, " 2 replayed") // gives orders two records
+	wantOutput(t, "", "redrive --topic dlq.orders"+at, 0, "Replayed 2 ") // gives orders two records
 	command := "redrive --records - --reread orders" + at
 
 	with := func(old, replacement string) string { return strings.Replace(listLine, old, replacement, 1) }
@@ -73,11 +73,11 @@ func TestListIsCheckedBeforeAnyReplay(t *testing.T) {
 	wantOutput(t, listLine+"\n"+with(":1}", ":99}"), command, 1, "line 2:")
 	wantOutput(t, listLine, command+" --filter reason=policy", 2, "only dead letters have reason")
 	wantOutput(t, listLine, "redrive --records -"+at, 2, "needs --reread")
-	wantOutput(t, with("orders", "secrets"), command, 1, " 0 replayed", "not in the topic that --reread names")
+	wantOutput(t, with("orders", "secrets"), command, 1, "Replayed 0 ", "not in the topic that --reread names")
 	wantOutput(t, with("}", `,"cause":"not_logged","incomplete":true}`), command, 1, "--include not_logged",
 		"incomplete audit")
 	wantOutput(t, with("}", `,"replayed_to":"retry"}`), command+" --dry-run", 0, "already replayed to retry")
-	wantOutput(t, listLine, command, 0, " 2 replayed", "Lost means not accepted")
+	wantOutput(t, listLine, command, 0, "Replayed 2 ", "Lost means not accepted")
 }
 
 func TestListForms(t *testing.T) {
@@ -127,7 +127,7 @@ func TestSkippedRecordsGiveBoundedOutput(t *testing.T) {
 
 func TestShowPrintsOpenDeadLettersFirst(t *testing.T) {
 	at := " --topic dlq.orders --bootstrap " + withLetters(t, 6)
-	wantOutput(t, "", "redrive --limit 3"+at, 0, " 3 replayed")
+	wantOutput(t, "", "redrive --limit 3"+at, 0, "Replayed 3 ")
 	wantOutput(t, "", "discard --filter offset=4"+at, 0, "Discarded 1 dead letter")
 
 	offsetPattern := regexp.MustCompile(`(?m)(?:^orders/0/|"source_offset":)(\d)`)

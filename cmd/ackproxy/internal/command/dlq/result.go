@@ -76,7 +76,7 @@ func describeReplayed(r redrive.Result) string {
 	switch {
 	case len(targets) > 0:
 		return text + " to " + strings.Join(targets, ", ") + "."
-	case r.Topic != "" && r.Done && r.Unsettled()+r.Younger == 0:
+	case r.Topic != "" && r.Done && !r.HasNoDeadLetters && r.Unsettled()+r.Younger == 0:
 		return text + ": none of the selected dead letters is open."
 	}
 	return text + "."
@@ -180,7 +180,8 @@ func printRetryCommands(cmd *cobra.Command, r redrive.Result) {
 		cmd.PrintErrln("To replay the skipped records anyway:")
 		cmd.PrintErrln("  " + suggestDLQCommand(cmd, "redrive", slices.Concat(args, added)...))
 	}
-	if r.Topic != "" && r.Unsettled() > 0 && !r.DryRun && !r.Limited {
+	mayHideFailedJobs := slices.Contains(r.UncertainCauses, "delivery_limit") // inspect knows when a discard is safe
+	if r.Topic != "" && r.Unsettled() > 0 && !r.DryRun && !r.Limited && !mayHideFailedJobs {
 		discard := append(cli.GivenFlags(cmd, "topic", "filter"), "--dry-run")
 		if !cmd.Flags().Changed("filter") {
 			discard = append(discard, "--all")

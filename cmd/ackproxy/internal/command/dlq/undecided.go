@@ -16,7 +16,7 @@ import (
 const unconfirmedAdvice = "A dead letter is unconfirmed if its delivery count is not known to be the group's delivery " +
 	"limit, so the job may have run again, and finished. If this user may not read the limit, first allow it " +
 	"DescribeConfigs on the group and the cluster, or write each group's limit in audit.delivery_limits. " +
-	"The dead letters of failed jobs then become open. The others can be discarded, unless the limit was raised since."
+	"The dead letters of failed jobs then become open. \"dlq inspect\" says what to do with the others."
 
 // groupCount is a number of records of one group in one dead-letter topic.
 type groupCount struct {
