@@ -19,6 +19,9 @@ var commands = []struct {
 }{
 	{name: "inspect", args: "inspect", want: " = 100 open + ", rounds: 5},
 	{name: "inspect-json", args: "inspect -o json", want: `"open":100,`, rounds: 5},
+	{name: "redrive", args: "redrive", want: "Replayed 100 ", rounds: 1},
+	{name: "idle-redrive", args: "redrive", want: "Replayed 0 ", rounds: 1},
+	{name: "purge", args: "purge --yes", want: "Deleted ", rounds: 1},
 }
 
 // BenchmarkCommands needs -benchtime 1x.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -14,10 +15,10 @@ import (
 	"github.com/ackproxy/ackproxy/policy/dlq/internal/history"
 )
 
-// The history notes up to where each partition of a dead-letter topic is closed, so that a run with nothing to do reads
-// almost nothing. The notes only save time: no result depends on them.
+// The history marks up to where each partition of a dead-letter topic is closed, so that a run with nothing to do reads
+// almost nothing. The marks only save time: no result depends on them.
 
-// recentEntries is how much of the history's end is searched first. Older notes are written again.
+// recentEntries is how much of the history's end is searched first. Older marks are written again.
 const recentEntries = 1000
 
 // logPlace is an offset, with the leader epoch of the record that it was found by.
@@ -28,9 +29,38 @@ type logPlace struct {
 
 // closedPrefixes has what a run knows about the closed beginning of each partition.
 type closedPrefixes struct {
-	noted      map[int32]logPlace
+	marks      map[int32]logPlace
 	areRecent  bool
 	lastEpochs map[int32]int32 // of the last record that the run has read
+	notes      []placedNote
+}
+
+// notedPrefix turns the kind of a note into that of its entry.
+const notedPrefix = "noted_"
+
+// placedNote is the note of an Accept. A mark takes the notes that it passes into the history, because a purge or a
+// spool can write their dead letters again behind it.
+type placedNote struct {
+	partition int32
+	offset    int64
+	entry     history.Entry
+}
+
+func (p *closedPrefixes) addNote(note *deadLetter) {
+	p.notes = append(p.notes, placedNote{
+		partition: note.record.Partition,
+		offset:    note.record.Offset,
+		entry: history.Entry{
+			Kind:      notedPrefix + note.noteKind(),
+			Topic:     strings.Clone(note.source.Topic),
+			TopicID:   note.source.TopicID,
+			Partition: note.Partition,
+			Offset:    note.Offset,
+			Target:    note.dlqTopic,
+			Group:     strings.Clone(note.Group),
+			Value:     note.Time.UnixMilli(),
+		},
+	})
 }
 
 // wantsClosedLetters reports whether the run may replay dead letters that are closed.
@@ -39,23 +69,23 @@ func (r *redriver) wantsClosedLetters() bool {
 		slices.Contains(r.Include, IncludeDiscarded) || slices.Contains(r.Include, IncludeAccepted)
 }
 
-// skipClosedPrefixes moves the spans to the noted offsets.
+// skipClosedPrefixes moves the spans to the marked offsets.
 func (r *redriver) skipClosedPrefixes(ctx context.Context, spans partitionSpans) error {
-	if err := r.findNotes(ctx, spans.singleTopic()); err != nil {
+	if err := r.findMarks(ctx, spans.singleTopic()); err != nil {
 		return err
 	}
-	r.dropTruncatedNotes(ctx)
+	r.dropTruncatedMarks(ctx)
 
 	for at, s := range spans {
-		s.start = max(s.start, min(r.closed.noted[at.partition].offset, s.end))
+		s.start = max(s.start, min(r.closed.marks[at.partition].offset, s.end))
 		s.next = s.start
 	}
 	return nil
 }
 
-// findNotes searches the history from its end. The notes of a topic are written together.
-func (r *redriver) findNotes(ctx context.Context, topic *kafkaread.Topic) error {
-	r.closed.noted = map[int32]logPlace{}
+// findMarks searches the history from its end. The marks of a topic are written together.
+func (r *redriver) findMarks(ctx context.Context, topic *kafkaread.Topic) error {
+	r.closed.marks = map[int32]logPlace{}
 	if !r.history.readable {
 		return nil
 	}
@@ -66,14 +96,14 @@ func (r *redriver) findNotes(ctx context.Context, topic *kafkaread.Topic) error 
 
 	topicID := codec.UUID(topic.ID).String()
 	end := ends[0]
-	for size := int64(recentEntries + len(topic.Leaders)); end > 0 && len(r.closed.noted) == 0; size *= 4 {
+	for size := int64(recentEntries + len(topic.Leaders)); end > 0 && len(r.closed.marks) == 0; size *= 4 {
 		r.closed.areRecent = end == ends[0]
 		first := max(end-size, 0)
 		err := newReadCommittedCursor(r.client, r.history.topic, 0, first, end).Each(ctx, func(record *kgo.Record) error {
 			entry, err := history.Parse(record)
 			if err == nil && entry.Kind == history.ClosedUntil && entry.TopicID == topicID {
 				epoch, _ := strconv.ParseInt(entry.LeaderEpoch, 10, 32)
-				r.closed.noted[entry.Partition] = logPlace{offset: entry.Value, leaderEpoch: int32(epoch)}
+				r.closed.marks[entry.Partition] = logPlace{offset: entry.Value, leaderEpoch: int32(epoch)}
 			}
 			return nil
 		})
@@ -85,10 +115,10 @@ func (r *redriver) findNotes(ctx context.Context, topic *kafkaread.Topic) error 
 	return nil
 }
 
-// dropTruncatedNotes is for unclean leader elections, after which new dead letters can be before a noted offset.
-func (r *redriver) dropTruncatedNotes(ctx context.Context) {
+// dropTruncatedMarks is for unclean leader elections, after which new dead letters can be before a marked offset.
+func (r *redriver) dropTruncatedMarks(ctx context.Context) {
 	var request kadm.OffsetForLeaderEpochRequest
-	for partition, place := range r.closed.noted {
+	for partition, place := range r.closed.marks {
 		if place.offset > 0 {
 			request.Add(r.Topic, partition, place.leaderEpoch)
 		}
@@ -98,19 +128,19 @@ func (r *redriver) dropTruncatedNotes(ctx context.Context) {
 	}
 
 	ends, _ := kadm.NewClient(r.client.Client).OffsetForLeaderEpoch(ctx, request) // it has those that have responded
-	for partition, place := range r.closed.noted {
+	for partition, place := range r.closed.marks {
 		end, hasResponse := ends[r.Topic][partition]
 		if place.offset > 0 && (!hasResponse || end.Err != nil || end.EndOffset < place.offset) {
-			delete(r.closed.noted, partition)
+			delete(r.closed.marks, partition)
 		}
 	}
 }
 
-// noteClosedPrefixes follows a run that has read all dead letters behind the notes.
-func (r *redriver) noteClosedPrefixes(ctx context.Context, spans partitionSpans) error {
+// markClosedPrefixes follows a run that has read all dead letters behind the marks.
+func (r *redriver) markClosedPrefixes(ctx context.Context, spans partitionSpans) error {
 	places := map[int32]logPlace{}
 	for at, s := range spans {
-		places[at.partition] = r.closed.noted[at.partition]
+		places[at.partition] = r.closed.marks[at.partition]
 		if epoch, hasRecords := r.closed.lastEpochs[at.partition]; hasRecords {
 			places[at.partition] = logPlace{offset: s.end, leaderEpoch: epoch}
 		}
@@ -128,9 +158,15 @@ func (r *redriver) noteClosedPrefixes(ctx context.Context, spans partitionSpans)
 	}
 
 	var entries []history.Entry
-	isKnown := r.closed.areRecent && len(r.closed.noted) > 0
+	for _, note := range r.closed.notes {
+		if r.closed.marks[note.partition].offset <= note.offset && note.offset < places[note.partition].offset {
+			entries = append(entries, note.entry)
+		}
+	}
+
+	isKnown := r.closed.areRecent && len(r.closed.marks) > 0
 	for partition, place := range places {
-		isKnown = isKnown && place.offset == r.closed.noted[partition].offset
+		isKnown = isKnown && place.offset == r.closed.marks[partition].offset
 		entries = append(entries, history.Entry{
 			Kind:        history.ClosedUntil,
 			Topic:       r.Topic,

@@ -30,6 +30,7 @@ type indexedLetter struct {
 func (r *redriver) indexDeadLetters(ctx context.Context, spans partitionSpans) error {
 	onLetter, onState := r.Filter.splitByState()
 	r.letters = nil
+	r.closed.notes = nil
 	r.closed.lastEpochs = map[int32]int32{}
 	read := spans.clone()
 	err := read.forEachRemainingRecord(ctx, r.client, func(rec *kgo.Record) error {
@@ -70,6 +71,7 @@ func (r *redriver) indexRecord(rec *kgo.Record, onLetter Filter) error {
 
 	r.catalog.learn(dead)
 	if dead.isNote() {
+		r.closed.addNote(dead)
 		return nil
 	}
 	if r.scope != "" && dead.Group == r.scope { // the brokers may not list that group

@@ -85,7 +85,23 @@ func TestClosedLetterGivesItsPayloadToAnOpenOne(t *testing.T) {
 	})
 }
 
-func TestNoteBeyondATruncatedLogIsIgnored(t *testing.T) {
+func TestNoteClosesALetterThatArrivesAfterARunHasPassedIt(t *testing.T) {
+	inVirtualTime(t, func(r *virtualRig) {
+		whole := dead(0, nil)
+		elsewhere := dead(0, nil)
+		elsewhere.Topic = "retry"
+		put(r.t, r.client, dead(0, func(l *letter.Letter) { l.Strip("not kept") }), dead(0, func(l *letter.Letter) {
+			l.Reason, l.Time, l.Payload, l.Source = letter.AcceptedLater, time.Now(), letter.Omitted, nil
+		}))
+		r.replay(r.options(), 0)
+
+		put(r.t, r.client, whole, elsewhere)
+		r.replay(r.options(), 0)
+		r.replay(Options{Client: r.opts, Topic: "retry"}, 1)
+	})
+}
+
+func TestMarkBeyondATruncatedLogIsIgnored(t *testing.T) {
 	inVirtualTime(t, func(r *virtualRig) {
 		r.putLetters(0, 1, 1)
 		r.replay(r.options(), 1)

@@ -56,6 +56,10 @@ const (
 	// ClosedUntil: all dead letters before the offset Value are closed in this partition of a dead-letter topic. Offset
 	// is 0, so that compaction keeps only the latest entry.
 	ClosedUntil Kind = "closed_until"
+	// NotedAccepted and NotedAcceptedLate repeat a note that is before ClosedUntil. Like the note, they count only in its
+	// dead-letter topic, which is Target.
+	NotedAccepted     Kind = "noted_accepted"
+	NotedAcceptedLate Kind = "noted_accepted_late"
 )
 
 // Entry is one record of the topic. Times are milliseconds since 1970.
