@@ -42,11 +42,17 @@ type candidate struct {
 type replayQueue struct {
 	waiting []*candidate
 	// awaited has those in an unfinished intent: another run is sending them, or was interrupted.
-	awaited   map[*history.Claim]*candidate
+	awaited map[*history.Claim]*candidate
+	// revoked has the intents that this run has revoked, and must end. They share one wait.
+	revoked   []*shipment
 	bytesRead int // since the queue was last empty
 }
 
 func (q *replayQueue) len() int { return len(q.waiting) + len(q.awaited) }
+
+func (q *replayQueue) hasRevoked(intent *history.Intent) bool {
+	return slices.ContainsFunc(q.revoked, func(s *shipment) bool { return s.Intent == intent })
+}
 
 // enqueue returns errLimitReached if Options.Limit leaves no room for the candidate.
 func (r *redriver) enqueue(ctx context.Context, c *candidate) error {
@@ -78,7 +84,7 @@ func (r *redriver) replayIfFull(ctx context.Context, bytesRead int) error {
 
 // drainQueue also waits for the records that other runs are sending.
 func (r *redriver) drainQueue(ctx context.Context) error {
-	return r.replayWhile(ctx, func() bool { return r.queue.len() > 0 }, true)
+	return r.replayWhile(ctx, func() bool { return r.queue.len()+len(r.queue.revoked) > 0 }, true)
 }
 
 func (r *redriver) replayWhile(ctx context.Context, hasWork func() bool, isLast bool) error {
@@ -110,6 +116,9 @@ func (r *redriver) takeNextStep(ctx context.Context, isLast bool) error {
 	if len(r.queue.waiting) > 0 {
 		return r.replayNextBatch(ctx)
 	}
+	if len(r.queue.revoked) > 0 && isLast {
+		return r.endRevokedIntent(ctx, r.queue.revoked[0])
+	}
 	if len(r.queue.awaited) > 0 && isLast {
 		return contexts.Sleep(ctx, rivalPause)
 	}
@@ -118,6 +127,7 @@ func (r *redriver) takeNextStep(ctx context.Context, isLast bool) error {
 
 // sortQueue applies what the history has gained.
 func (r *redriver) sortQueue() {
+	r.queue.revoked = slices.DeleteFunc(r.queue.revoked, func(s *shipment) bool { return s.Intent.IsFinished })
 	for claim, c := range r.queue.awaited {
 		if claim.Intent.IsFinished {
 			delete(r.queue.awaited, claim)

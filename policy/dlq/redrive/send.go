@@ -154,7 +154,13 @@ func (r *redriver) planShipments(target *targetTopic, ends []int64, batch []*can
 }
 
 func (r *redriver) newSender() *copies.Sender {
-	return &copies.Sender{Client: r.client, BatchRecords: r.BatchRecords, BatchBytes: r.batchBytes, Renew: r.renewLease}
+	return &copies.Sender{
+		Client:       r.client,
+		Gate:         &r.gate,
+		BatchRecords: r.BatchRecords,
+		BatchBytes:   r.batchBytes,
+		Renew:        r.renewLease,
+	}
 }
 
 // ship sends the copies, and puts back the candidates that have not arrived. After an interrupt it goes on for a while,

@@ -21,6 +21,8 @@ const (
 	// lease is how long a run sends copies without reading the history. An intent ends well over a lease after it was
 	// revoked, so that requests on their way have arrived.
 	lease = 2 * time.Second
+	// revocationWait is the time between the revocation of an intent and its end.
+	revocationWait = lease * 5 / 2
 )
 
 // causeInterrupted in Options.Include replays the records of an interrupted run whose copies may have expired.
@@ -36,12 +38,19 @@ func (r *redriver) readNewHistory(ctx context.Context) error {
 	return nil
 }
 
-// renewLease looks at both clocks, because the monotonic one stands still while a machine sleeps.
+// renewLease reads again if the run may have been frozen during a read. It does so once, since the brokers may be slow.
 func (r *redriver) renewLease(ctx context.Context) error {
-	if max(time.Since(r.historyReadAt), time.Since(r.historyReadAt.Round(0))) < lease {
-		return nil
+	for reads := 0; reads < 2 && !r.hasLease(); reads++ {
+		if err := r.readNewHistory(ctx); err != nil {
+			return err
+		}
 	}
-	return r.readNewHistory(ctx)
+	return nil
+}
+
+// hasLease looks at both clocks, because the monotonic one stands still while a machine sleeps.
+func (r *redriver) hasLease() bool {
+	return max(time.Since(r.historyReadAt), time.Since(r.historyReadAt.Round(0))) < lease
 }
 
 func isAbandoned(intent *history.Intent) bool { return time.Since(intent.WrittenAt) > abandonedAfter }
@@ -57,7 +66,7 @@ func (r *redriver) findAbandonedIntent(isLast bool) *history.Intent {
 	isMissing := func(claim *history.Claim) bool { return !isAwaited(claim) }
 	for _, intent := range r.history.intents.Unfinished() {
 		isReady := isLast || !slices.ContainsFunc(intent.Claims, isMissing)
-		if isAbandoned(intent) && isReady && slices.ContainsFunc(intent.Claims, isAwaited) {
+		if isAbandoned(intent) && isReady && slices.ContainsFunc(intent.Claims, isAwaited) && !r.queue.hasRevoked(intent) {
 			return intent
 		}
 	}
@@ -78,22 +87,25 @@ func (r *redriver) endUnwantedIntents(ctx context.Context) {
 		_, _, found := r.index.lookupState(&claim.Entry)
 		return found
 	}
+	warnIfFailed := func(err error) {
+		if err != nil && !errors.Is(err, errConflict) {
+			r.warnOnce("an interrupted redrive stays unfinished: " + err.Error())
+		}
+	}
 	for _, intent := range r.history.intents.Unfinished() {
 		if !isAbandoned(intent) || !slices.ContainsFunc(intent.Claims, wasRead) {
 			continue
 		}
-		if err := r.takeOverIntent(ctx, intent); err != nil && !errors.Is(err, errConflict) {
-			r.warnOnce("an interrupted redrive stays unfinished: " + err.Error())
-		}
+		warnIfFailed(r.takeOverIntent(ctx, intent))
 	}
+	warnIfFailed(r.drainQueue(ctx))
 }
 
-// takeOverIntent sends the rest of an intent if this run would send the same records. A broker would take another
-// record under a used sequence number for a duplicate, and a writer of the history must not choose targets.
+// takeOverIntent sends the rest of an intent as far as this run would send the same records. A broker would take
+// another record under a used sequence number for a duplicate, and a writer of the history must not choose targets.
 func (r *redriver) takeOverIntent(ctx context.Context, intent *history.Intent) error {
 	s := &shipment{candidates: make([]*candidate, len(intent.Claims))}
 	s.Intent = intent
-	s.Copies = make([]copies.Copy, len(intent.Claims))
 	isCertain, err := r.findArrived(ctx, s)
 	if err != nil {
 		return err
@@ -106,16 +118,21 @@ func (r *redriver) takeOverIntent(ctx context.Context, intent *history.Intent) e
 	if s.IsComplete() {
 		return r.saveHistoryEntries(ctx, r.buildResultEntries(s))
 	}
-	canFinish, err := r.prepareRest(ctx, s)
-	if err != nil {
+	if !isCertain || s.Topic == nil || !intent.MaySend() {
+		return r.revoke(ctx, s)
+	}
+	if err := r.prepareWantedCopies(ctx, s); err != nil {
 		return err
 	}
-	if !canFinish || !isCertain {
-		return r.revokeAndEnd(ctx, s)
-	}
 
-	r.takeAwaited(intent.Claims[len(s.Offsets):])
-	return r.ship(ctx, []*shipment{s})
+	// Even one copy is worth it: it uses up the sequence number of a request that no revocation can stop any more.
+	if wanted := intent.Claims[len(s.Offsets):len(s.Copies)]; len(wanted) > 0 {
+		r.takeAwaited(wanted)
+		if err := r.ship(ctx, []*shipment{s}); err != nil || intent.IsFinished {
+			return err
+		}
+	}
+	return r.revoke(ctx, s)
 }
 
 // findArrived finds no copies in a target that was deleted since.
@@ -146,21 +163,19 @@ func (r *redriver) takeAwaited(claims []*history.Claim) (taken []*candidate) {
 	return taken
 }
 
-// prepareRest gives a shipment its unsent copies, and reports whether the run wants to send each of them there.
-func (r *redriver) prepareRest(ctx context.Context, s *shipment) (canFinish bool, err error) {
-	if s.Topic == nil || !s.Intent.MaySend() {
-		return false, nil
-	}
+// prepareWantedCopies gives a shipment its unsent copies, up to the first that the run does not want to send there.
+func (r *redriver) prepareWantedCopies(ctx context.Context, s *shipment) error {
 	checks, err := r.newBatchChecks(ctx)
 	if err != nil {
-		return false, err
+		return err
 	}
 
+	s.Copies = make([]copies.Copy, len(s.Offsets))
 	for i := len(s.Offsets); i < len(s.Intent.Claims); i++ {
 		claim := s.Intent.Claims[i]
 		c := r.queue.awaited[claim]
 		if c == nil || r.findClosedState(c) != "" || !r.isSameCopy(c, claim) {
-			return false, nil
+			return nil
 		}
 
 		isAccepted, err := r.checkTargetOrSkip(ctx, checks, c)
@@ -168,12 +183,12 @@ func (r *redriver) prepareRest(ctx context.Context, s *shipment) (canFinish bool
 			delete(r.queue.awaited, claim)
 		}
 		if !isAccepted || c.copy.Record.Partition != s.Intent.Partition {
-			return false, err
+			return err
 		}
 		s.candidates[i] = c
-		s.Copies[i] = c.copy
+		s.Copies = append(s.Copies, c.copy)
 	}
-	return true, nil
+	return nil
 }
 
 func (r *redriver) isSameCopy(c *candidate, claim *history.Claim) bool {
@@ -182,14 +197,19 @@ func (r *redriver) isSameCopy(c *candidate, claim *history.Claim) bool {
 		history.HashID(r.catalog.deadLetterID(c.dead)) == claim.IDHash
 }
 
-// revokeAndEnd first stops the other run, since no request can take a sequence number away from it.
-func (r *redriver) revokeAndEnd(ctx context.Context, s *shipment) error {
+// revoke stops the other run, since no request can take a sequence number away from it.
+func (r *redriver) revoke(ctx context.Context, s *shipment) error {
 	if s.Intent.RevokedAt.IsZero() {
 		if err := r.saveHistoryEntries(ctx, []history.Entry{s.Intent.Entry(history.Revoked)}); err != nil {
 			return err
 		}
 	}
-	if err := contexts.Sleep(ctx, time.Until(s.Intent.RevokedAt.Add(lease*5/2))); err != nil {
+	r.queue.revoked = append(r.queue.revoked, s)
+	return nil
+}
+
+func (r *redriver) endRevokedIntent(ctx context.Context, s *shipment) error {
+	if err := contexts.Sleep(ctx, time.Until(s.Intent.RevokedAt.Add(revocationWait))); err != nil {
 		return err
 	}
 

@@ -27,7 +27,7 @@ const longPause = time.Minute
 type Transfer struct {
 	Intent *history.Intent
 	Topic  *kafkaread.Topic
-	Copies []Copy // one for each claim; those that have arrived may be empty
+	Copies []Copy // one for each claim, up to the last that is to be sent; those that have arrived may be empty
 
 	// Offsets has one for each copy that has arrived. -1: it is no longer in the target.
 	Offsets []int64
@@ -41,11 +41,14 @@ type Transfer struct {
 // IsComplete reports whether all copies have arrived.
 func (t *Transfer) IsComplete() bool { return len(t.Offsets) == len(t.Intent.Claims) }
 
-func (t *Transfer) isOver() bool { return t.IsComplete() || t.Refusal != nil || !t.Intent.MaySend() }
+func (t *Transfer) isOver() bool {
+	return len(t.Offsets) >= len(t.Copies) || t.Refusal != nil || !t.Intent.MaySend()
+}
 
 // Sender keeps one batch in flight for each partition.
 type Sender struct {
 	Client       *kafkaread.Client
+	Gate         *Gate // that guards Client
 	BatchRecords int
 	BatchBytes   int // of a batch with several records
 	// Renew is called before each round of requests. It makes sure that Intent.MaySend is recent.
@@ -65,13 +68,13 @@ func NewProducerID(ctx context.Context, client *kafkaread.Client) (id int64, err
 	return id, err
 }
 
-// Send returns when each transfer is complete or refused, or its intent is revoked or finished by another run. The
+// Send returns when each transfer is sent or refused, or its intent is revoked or finished by another run. The
 // transfers must be for different partitions of one topic.
 func (s *Sender) Send(ctx context.Context, transfers []*Transfer) error {
 	transfers = slices.Clone(transfers)
 	lastRound := time.Now().Round(0) // the monotonic clock stands still while a machine sleeps
 	for len(transfers) > 0 {
-		err := s.Client.Retry(ctx, func() error {
+		err := s.retry(ctx, func() error {
 			if time.Since(lastRound) > longPause {
 				if err := s.findAllArrived(ctx, transfers); err != nil {
 					return err
@@ -93,6 +96,21 @@ func (s *Sender) Send(ctx context.Context, transfers []*Transfer) error {
 	return nil
 }
 
+// retry tries a little longer if the time has passed in very few attempts, because the process may have been frozen.
+func (s *Sender) retry(ctx context.Context, round func() error) error {
+	const fewAttempts = 3
+	attempts := 0
+	began := time.Now()
+	err := s.Client.Retry(ctx, func() error {
+		attempts++
+		return round()
+	})
+	if err != nil && ctx.Err() == nil && attempts <= fewAttempts && time.Since(began) > kafkaread.Timeout {
+		return s.Client.Retry(ctx, round)
+	}
+	return err
+}
+
 // sentBatch is one attempt to write some copies.
 type sentBatch struct {
 	transfer   *Transfer
@@ -104,6 +122,7 @@ type sentBatch struct {
 
 // sendRound sends the next batch of each transfer, in one request for each leader.
 func (s *Sender) sendRound(ctx context.Context, transfers []*Transfer) (err error) {
+	liftLimit := s.Gate.limitWrites()
 	byLeader := map[int32][]*sentBatch{}
 	requestBytes := map[int32]int{}
 	for _, t := range transfers {
@@ -123,8 +142,12 @@ func (s *Sender) sendRound(ctx context.Context, transfers []*Transfer) (err erro
 		requests.Go(func() { s.produce(ctx, leader, batches) })
 	}
 	requests.Wait()
+	liftLimit()
 
-	for _, batches := range byLeader {
+	for leader, batches := range byLeader {
+		if errors.Is(batches[0].err, errTooLate) {
+			s.reconnect(ctx, leader)
+		}
 		for _, batch := range batches {
 			err = cmp.Or(err, s.applyResponse(ctx, batch))
 		}
@@ -179,6 +202,13 @@ func (s *Sender) produce(ctx context.Context, leader int32, batches []*sentBatch
 			}
 		}
 	}
+}
+
+// reconnect opens the connection for Produce with an empty request. If that is slow, no copy would ever pass the gate.
+func (s *Sender) reconnect(ctx context.Context, leader int32) {
+	request := kmsg.NewPtrProduceRequest()
+	request.Acks = -1
+	_, _ = request.RequestWith(ctx, s.Client.Broker(int(leader))) // the next round meets the same error
 }
 
 var errMissingPartition = errors.New("the response lacks the partition")
