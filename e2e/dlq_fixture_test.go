@@ -205,7 +205,8 @@ func (f *dlqFixture) command(args string, status int, texts ...string) string {
 	return string(out)
 }
 
+// redrive has a rate, because it would otherwise wait for members that fetch only when their test tells them to.
 func (f *dlqFixture) redrive(flags string, status int, texts ...string) string {
 	f.Helper()
-	return f.command("dlq redrive -c "+f.config+" --topic "+f.dlq+" "+flags, status, texts...)
+	return f.command("dlq redrive --rate 1000 -c "+f.config+" --topic "+f.dlq+" "+flags, status, texts...)
 }

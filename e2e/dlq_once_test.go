@@ -87,8 +87,9 @@ func severalGroups(f *dlqFixture) {
 	f.must(err)
 	f.redrive("--to "+retry.topic, 0, "Replayed 1 dead letter from "+f.dlq+" to "+retry.topic+".")
 
+	f.redrive("--ignore-groups", 0, "Replayed 0 ") // that has closed both dead letters
 	for _, flags := range []string{"--ignore-groups --dry-run", "--ignore-groups"} {
-		f.redrive(flags, 0, " 1 dead letter from "+f.dlq+" to "+f.topic+".", ": "+f.topic+"-c, "+f.topic+"-d. ", "--to")
+		f.redrive(flags+" --afresh again", 0, " 1 dead letter from "+f.dlq+" to "+f.topic+".", ": "+f.topic+"-c, "+f.topic+"-d. ", "--to")
 	}
 	f.read(f.topic, 2)
 }

@@ -98,8 +98,7 @@ func TestOpenDeadLetters(t *testing.T) {
 
 // failFourJobs has a job rejected, one crash its workers, one hang them, and one always released. It returns the group.
 func (f *dlqFixture) failFourJobs() string {
-	worker := f.join("g", "share.delivery.count.limit=2", "share.record.lock.duration.ms=3000",
-		"share.isolation.level=read_committed")
+	worker := f.join("g", "share.delivery.count.limit=2", "share.record.lock.duration.ms=3000")
 	answer := func(offset int64, kind int8) {
 		_, err := worker.Acknowledge(attack.Ack{First: offset, Last: offset, Types: []int8{kind}})
 		f.must(err)

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ackproxy/ackproxy/e2e/deadletter"
 	"github.com/ackproxy/ackproxy/e2e/gateway"
@@ -85,7 +86,13 @@ func replayAfterKill(f *dlqFixture) {
 
 	f.must(f.proxy.Kill())
 	f.must(f.proxy.Restart(f.ctx))
-	r.paste(r.awaitReport("LOST"))
+	report := r.awaitReport("LOST")
+
+	// A redrive would wait two lock durations for the member, which fetches no more.
+	leave := kmsg.ShareGroupHeartbeatRequest{GroupID: r.group, MemberID: member.ID, MemberEpoch: -1}
+	_, err := leave.RequestWith(f.ctx, f.cluster.Client())
+	f.must(err)
+	r.paste(report)
 	r.wantRecovered(lossRecords / 2)
 }
 
@@ -137,7 +144,7 @@ type lossRig struct {
 
 func newLossRig(f *dlqFixture, policies string, groupSettings ...string) *lossRig {
 	r := &lossRig{dlqFixture: f, workDir: dir(f.T), produced: map[string]*kgo.Record{}, runs: map[string]int{}}
-	groupSettings = append(groupSettings, "share.isolation.level=read_committed", "share.record.lock.duration.ms=60000")
+	groupSettings = append(groupSettings, "share.record.lock.duration.ms=60000")
 	r.group = group(f.T, f.cluster, "g", keyValues(groupSettings))
 	f.id = f.create(f.topic)
 	f.config = f.file(fmt.Sprintf("upstream: {bootstrap: [%s]}\npolicies: [%s]", f.cluster.Bootstrap(), policies))

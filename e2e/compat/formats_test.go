@@ -54,7 +54,15 @@ func TestStoredFormats(t *testing.T) {
 		t.Run("letters and redrive position", func(t *testing.T) {
 			var topic storedTopic
 			check(t, json.Unmarshal([]byte(read(t, r.sample("letters.json"))), &topic))
-			redrive(t, current(t), topic).wantRecords(sourceTopic, "two three")
+			rig := restoreTopic(t, topic)
+			args := []string{"dlq", "redrive", "--bootstrap", rig.broker, "--topic", letterTopic}
+			if _, err := os.Stat(r.sample("history.jsonl")); err == nil {
+				rig.restoreHistory(r)
+				output(t, "", current(t), args...)
+			} else {
+				rig.wantUnconfirmed(1, current(t), args...)
+			}
+			rig.wantRecords(sourceTopic, "two three")
 		})
 	})
 }
@@ -85,8 +93,8 @@ func (r *rig) spoolThree(program string) {
 	check(r.t, g.Stop())
 }
 
-// redrive puts a stored topic on a new broker, and redrives it.
-func redrive(t *testing.T, program string, topic storedTopic) *rig {
+// restoreTopic puts a stored topic on a new broker.
+func restoreTopic(t *testing.T, topic storedTopic) *rig {
 	rig := newRig(t)
 	rig.createLetterTopic()
 	rig.produceLetters(topic.Letters)
@@ -94,6 +102,12 @@ func redrive(t *testing.T, program string, topic storedTopic) *rig {
 		offsets := kadm.OffsetsList{{Topic: letterTopic, At: p.Offset, LeaderEpoch: -1, Metadata: p.Metadata}}.Offsets()
 		check(t, kadm.NewClient(rig.client).CommitAllOffsets(rig.ctx, group, offsets))
 	}
+	return rig
+}
+
+// redrive puts a stored topic on a new broker, and redrives it.
+func redrive(t *testing.T, program string, topic storedTopic) *rig {
+	rig := restoreTopic(t, topic)
 	output(t, "", program, "dlq", "redrive", "--bootstrap", rig.broker, "--topic", letterTopic)
 	return rig
 }

@@ -2,6 +2,9 @@ package compat
 
 import (
 	"encoding/json"
+	"fmt"
+	"os/exec"
+	"strings"
 	"testing"
 )
 
@@ -21,8 +24,7 @@ func TestStoredHistory(t *testing.T) {
 		}
 		rig := newRig(t)
 		rig.createLetterTopic()
-		check(t, rig.cluster.CreateTopic(historyTopic, 1, map[string]string{"cleanup.policy": "compact"}))
-		rig.produce(historyTopic, readRecords(t, r.sample("history.jsonl")))
+		rig.restoreHistory(r)
 		run := func(program, command, filter string) set {
 			return jsonFields(t, output(t, "", program, "dlq", command, "--bootstrap", rig.broker, "--topic", letterTopic, "--filter", filter, "-o", "json"))
 		}
@@ -48,4 +50,20 @@ func TestStoredHistory(t *testing.T) {
 		wantAll(t, "dlq redrive: field", released, now)
 		wantAll(t, "dlq inspect: field", run(r.program(t), "inspect", "group=billing"), run(current(t), "inspect", "group=billing"))
 	})
+}
+
+func (r *rig) restoreHistory(from release) {
+	check(r.t, r.cluster.CreateTopic(historyTopic, 1, map[string]string{"cleanup.policy": "compact"}))
+	r.produce(historyTopic, readRecords(r.t, from.sample("history.jsonl")))
+}
+
+// wantUnconfirmed runs a redrive that must skip the dead letters before a position that was made without the history.
+func (r *rig) wantUnconfirmed(letters int, program string, args ...string) {
+	r.t.Helper()
+	cmd := exec.CommandContext(r.ctx, program, args...)
+	out, err := cmd.CombinedOutput()
+	hasAdvice := strings.Contains(string(out), fmt.Sprintf(" %d skipped", letters)) && strings.Contains(string(out), "no_history")
+	if cmd.ProcessState.ExitCode() != 1 || !hasAdvice {
+		r.t.Fatalf("got %v, want exit code 1 for %d dead letters, and advice about no_history:\n%s", err, letters, out)
+	}
 }

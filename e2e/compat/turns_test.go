@@ -1,12 +1,12 @@
 package compat
 
 import (
-	"os/exec"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -83,19 +83,20 @@ func TestRedrivesInTurnAfterAPurge(t *testing.T) {
 func TestRedrivesInTurnWithoutHistory(t *testing.T) {
 	r := newTurnsRig(t, lastWithoutHistory)
 	r.failJobs("a b")
-	r.refuseNextTopic()
+	refusals := r.cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.CreateTopics}, Err: kerr.TopicAuthorizationFailed, Count: -1})
 	r.dlq(r.older, "redrive")
+	refusals.Remove()
 	if r.cluster.TopicInfo(historyTopic) != nil {
 		t.Fatal("the release has created the history, so the test shows nothing")
 	}
 
 	r.failJobs("c")
-	r.wantUnconfirmed()
+	r.wantUnconfirmed(2, r.newer, r.dlqArgs("redrive")...)
 	r.wantRecords(sourceTopic, "a b c")
 
 	r.failJobs("d")
 	r.dlq(r.older, "redrive") // with the history, so that its position no longer looks old
-	r.wantUnconfirmed()
+	r.wantUnconfirmed(2, r.newer, r.dlqArgs("redrive")...)
 	r.wantRecords(sourceTopic, "a b c d")
 
 	r.dlq(r.newer, "discard", "--filter", "state=unconfirmed")
@@ -138,15 +139,6 @@ func (r *turnsRig) wantNothingLeft(copies string) {
 	r.wantRecords(sourceTopic, copies)
 }
 
-func (r *turnsRig) wantUnconfirmed() {
-	r.t.Helper()
-	cmd := exec.CommandContext(r.ctx, r.newer, r.dlqArgs("redrive")...)
-	out, err := cmd.CombinedOutput()
-	if cmd.ProcessState.ExitCode() != 1 || !strings.Contains(string(out), "2 skipped") || !strings.Contains(string(out), "no_history") {
-		r.t.Fatalf("got %v, want exit code 1 for two dead letters, and advice about no_history:\n%s", err, out)
-	}
-}
-
 // killAtSecondCopy runs the checkout's redrive. The broker takes that copy, but the run never learns of it.
 func (r *turnsRig) killAtSecondCopy() {
 	source := r.cluster.TopicInfo(sourceTopic).TopicID
@@ -171,16 +163,4 @@ func (r *turnsRig) killAtSecondCopy() {
 	if err := run.Wait(r.ctx); err == nil || !strings.Contains(err.Error(), "killed") {
 		r.t.Fatalf("got %v, want a killed redrive", err)
 	}
-}
-
-// refuseNextTopic acts like a cluster on which the user may not create topics.
-func (r *turnsRig) refuseNextTopic() {
-	r.cluster.ControlKey(int16(kmsg.CreateTopics), func(request kmsg.Request) (kmsg.Response, error, bool) {
-		response := request.ResponseKind().(*kmsg.CreateTopicsResponse)
-		for _, topic := range request.(*kmsg.CreateTopicsRequest).Topics {
-			response.Topics = append(response.Topics,
-				kmsg.CreateTopicsResponseTopic{Topic: topic.Topic, ErrorCode: kerr.TopicAuthorizationFailed.Code})
-		}
-		return response, nil, true
-	})
 }

@@ -7,7 +7,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ackproxy/ackproxy/internal/kafka/kafkaread"
 	"github.com/ackproxy/ackproxy/internal/util/contexts"
@@ -109,9 +112,9 @@ func TestCopiesArriveAlthoughEachConnectionIsSlowToOpen(t *testing.T) {
 func TestFreezeIsNotTakenForAnOutage(t *testing.T) {
 	inVirtualTime(t, func(r *virtualRig) {
 		r.putLetters(0, 20, 3)
-		wait := r.startWithHooks(dialAtOnce, func(conn net.Conn) {
+		wait := r.startWithHooks(dialAtOnce, func(net.Conn) {
 			time.Sleep(2 * kafkaread.Timeout)
-			conn.Close()
+			r.cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Produce}, Err: kerr.NotLeaderForPartition, Count: 1})
 		})
 		r.check(wait())
 		r.wantEachOnce("orders", 20)
