@@ -138,7 +138,7 @@ func TestRedrivePaceOfIdleGroups(t *testing.T) {
 
 func (r *redriveRig) startProxyWithRules() *gateway.Gateway {
 	rules := filepath.Join(dir(r), "rules.yaml")
-	noError(r, os.WriteFile(rules, nil, 0o600))
+	noError(r, os.WriteFile(rules, []byte("rules: []\n"), 0o600))
 	return proxy(r.T, r.cluster, gateway.Options{Program: r.program, Args: []string{"--rules", rules}})
 }
 
