@@ -149,6 +149,8 @@ func TestLimitThatAnotherPolicyHasReadIsKnown(t *testing.T) {
 func (r *rig) failUnsure(records int64, valueBytes int) {
 	for offset := range records {
 		r.kept[2*offset] = policy.Record{Value: make([]byte, valueBytes)}
+	}
+	for offset := range records {
 		r.policy.Lapsed(r.lapse(2*offset, 2))
 		time.Sleep(100 * time.Millisecond)
 	}

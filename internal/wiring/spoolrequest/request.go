@@ -20,6 +20,8 @@ type Request string
 const (
 	Retry  Request = "retry-refused"
 	Delete Request = "delete-refused"
+	// DeleteSpares is for the payloads of dead letters that their topic has taken without them.
+	DeleteSpares Request = "delete-spares"
 )
 
 // lifetime keeps the file of a killed command from acting at a later start of the proxy.

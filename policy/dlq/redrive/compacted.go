@@ -91,7 +91,7 @@ func (k *keyVersions) scanNewTargetRecords(
 		return nil
 	}
 
-	current, err := listSpans(ctx, client, k.target.name, nil)
+	current, err := listSpans(ctx, client, k.target.name)
 	if err == nil && codec.UUID(current.singleTopic().ID).String() != k.target.id {
 		return fmt.Errorf("topic %s: %w", k.target.name, kafkaread.ErrTopicDeleted)
 	}

@@ -114,7 +114,7 @@ func (d *discarder) discardAll(ctx context.Context) (err error) {
 	}
 	defer closeAfterInterrupt(ctx, d.client.Close)()
 
-	deadLetters, err := listSpans(ctx, d.client, d.Topic, nil)
+	deadLetters, err := listSpans(ctx, d.client, d.Topic)
 	if err != nil {
 		return err
 	}
@@ -189,6 +189,7 @@ func (d *discarder) readHistory(ctx context.Context, deadLetters partitionSpans)
 	d.history = log
 	log.loadConfigs(ctx)
 	d.catalog.trackReplays()
+	d.catalog.exclusions = newExclusions(d.Filter)
 	if err := d.catalog.keepSourceTopicsOf(ctx, log, deadLetters); err != nil {
 		return err
 	}

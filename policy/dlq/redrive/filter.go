@@ -244,7 +244,7 @@ func (f Filter) matchesDeadLetter(dead *deadLetter, now time.Time) bool {
 			return false
 		}
 	}
-	return true
+	return !dead.isExcluded
 }
 
 // Young reports whether the only reason for not selecting a dead letter is that it is not old enough yet.

@@ -233,7 +233,7 @@ func listOnlineSpans(ctx context.Context, client *kafkaread.Client, name string)
 		return nil, fmt.Errorf("topic %s: %w", name, err)
 	}
 	topic.SkipOffline()
-	return listSpansOfTopic(ctx, client, topic, nil)
+	return listSpansOfTopic(ctx, client, topic)
 }
 
 // IsTopicMissing reports whether an error says that a topic does not exist, or was deleted while it was in use.

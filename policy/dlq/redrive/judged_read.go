@@ -50,6 +50,7 @@ func (i *Inspector) Read(
 	defer client.Close()
 
 	i.catalog.limits.configured = o.ConfiguredLimit
+	i.catalog.exclusions = newExclusions(o.Filter)
 	i.skipsDetails = o.SkipsDetails
 	r := judgedRead{Inspector: i, ReadOptions: o, each: each, now: time.Now(), overflow: map[topicPartition]*span{}}
 	r.onLetter, r.onState = o.Filter.splitByState()

@@ -74,9 +74,10 @@ func (r *redriver) loadCatalog(ctx context.Context, deadLetters partitionSpans) 
 		return err
 	}
 	r.catalog.trackReplays()
+	r.catalog.exclusions = newExclusions(r.Filter)
 
 	if deadLetters == nil && r.Topic != "" {
-		if deadLetters, err = listSpans(ctx, r.client, r.Topic, nil); err != nil {
+		if deadLetters, err = listSpans(ctx, r.client, r.Topic); err != nil {
 			return err
 		}
 	}

@@ -124,6 +124,7 @@ type purger struct {
 	catalog *catalog
 
 	onLetter, onState Filter
+	siblings          siblingMatches
 	partitions        []*purgePartition // by number
 	// later has the dead letters behind the cuts. They stay where they are, but may depend on earlier records.
 	later []purgeRecord

@@ -69,7 +69,7 @@ func (p *purger) readTopic(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	spans, err := listSpansOfTopic(ctx, p.client, p.topic, nil)
+	spans, err := listSpansOfTopic(ctx, p.client, p.topic)
 	if err != nil {
 		return err
 	}
@@ -84,21 +84,24 @@ func (p *purger) readTopic(ctx context.Context) error {
 	}
 
 	p.onLetter, p.onState = p.Filter.splitByState()
+	p.siblings.hasMatched = map[uint64]bool{}
 	err = spans.forEachRemainingRecord(ctx, p.client, func(rec *kgo.Record) error {
 		record, dead := p.describeRecord(rec)
 		if record.kind != kindOther {
 			p.catalog.learn(dead)
 		}
-		if record.kind == kindLetter && !record.matches && p.onLetter.mayMatchWithPayload(dead, p.now) {
-			p.unchecked++
+		partition := p.partitions[rec.Partition]
+		partition.records = append(partition.records, record)
+		if record.kind == kindLetter {
+			p.addToSiblings(partition, dead)
 		}
-		p.partitions[rec.Partition].records = append(p.partitions[rec.Partition].records, record)
 		return nil
 	}, p.Progress)
 	if err != nil {
 		return err
 	}
 
+	p.followSiblings()
 	_, err = p.catalog.limits.readFromBrokers(ctx, p.client.Client)
 	return err
 }
@@ -122,6 +125,7 @@ func (p *purger) readHistory(ctx context.Context, deadLetters partitionSpans) (e
 	}
 
 	p.catalog.trackReplays()
+	p.catalog.exclusions = newExclusions(p.Filter)
 	if err := p.catalog.keepSourceTopicsOf(ctx, log, deadLetters); err != nil {
 		return err
 	}
@@ -198,7 +202,7 @@ func (p *purger) readLaterLetters(ctx context.Context) error {
 // countArrivedLetters looks behind the cuts for dead letters that should be gone. A purge with another filter moves
 // them there, and a user who erases a customer must hear of it.
 func (p *purger) countArrivedLetters(ctx context.Context) error {
-	spans, err := listSpansOfTopic(ctx, p.client, p.topic, nil)
+	spans, err := listSpansOfTopic(ctx, p.client, p.topic)
 	if err != nil {
 		return err
 	}

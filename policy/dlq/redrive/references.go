@@ -86,7 +86,7 @@ func (r *sourceReplayer) collectReferences(ctx context.Context) error {
 }
 
 func (r *sourceReplayer) collectReferencesFromDLQ(ctx context.Context) error {
-	deadLetters, err := listSpans(ctx, r.client, r.Topic, nil)
+	deadLetters, err := listSpans(ctx, r.client, r.Topic)
 	if err != nil {
 		return err
 	}

@@ -8,8 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
-
 	"github.com/ackproxy/ackproxy/internal/kafka/kafkaread"
 )
 
@@ -30,27 +28,16 @@ type span struct {
 // read.
 type partitionSpans map[topicPartition]*span
 
-// listSpans returns what a topic contains now, starting from the committed offsets if there are any. A topic that does
-// not exist is an error.
-func listSpans(
-	ctx context.Context,
-	client *kafkaread.Client,
-	name string,
-	committed kadm.OffsetResponses,
-) (partitionSpans, error) {
+// listSpans returns what a topic contains now. A topic that does not exist is an error.
+func listSpans(ctx context.Context, client *kafkaread.Client, name string) (partitionSpans, error) {
 	topic, err := client.Describe(ctx, name)
 	if err != nil {
 		return nil, fmt.Errorf("topic %s: %w", name, err)
 	}
-	return listSpansOfTopic(ctx, client, topic, committed)
+	return listSpansOfTopic(ctx, client, topic)
 }
 
-func listSpansOfTopic(
-	ctx context.Context,
-	client *kafkaread.Client,
-	topic *kafkaread.Topic,
-	committed kadm.OffsetResponses,
-) (partitionSpans, error) {
+func listSpansOfTopic(ctx context.Context, client *kafkaread.Client, topic *kafkaread.Topic) (partitionSpans, error) {
 	name := topic.Name
 	starts, err := client.Offsets(ctx, topic, kafkaread.Start)
 	if err != nil {
@@ -64,9 +51,6 @@ func listSpansOfTopic(
 
 	all := make(partitionSpans)
 	for p, first := range starts {
-		if at, ok := committed.Lookup(name, int32(p)); ok {
-			first = max(first, at.At)
-		}
 		all[topicPartition{topic: name, partition: int32(p)}] = &span{
 			topic: topic,
 			start: first,
@@ -85,7 +69,7 @@ func listSpansSince(
 	name string,
 	since time.Time,
 ) (partitionSpans, error) {
-	all, err := listSpans(ctx, client, name, nil)
+	all, err := listSpans(ctx, client, name)
 	if err != nil {
 		return nil, err
 	}

@@ -154,6 +154,7 @@ func (dead *deadLetter) noteKind() history.Kind {
 // whose writers cannot be trusted with other topics. The result says whether the state of earlier letters may change.
 func (c *catalog) learn(dead *deadLetter) (changesOthers bool) {
 	if !dead.isNote() {
+		c.exclusions.addLetter(dead)
 		return c.limits.addLetter(dead, c.topicNames[dead.source.TopicID] != "")
 	}
 
@@ -184,5 +185,6 @@ func (c *catalog) setState(dead *deadLetter) {
 	dead.discarded = c.isDiscarded(dead)
 	dead.replayedTo, dead.replayedBy = c.replays.find(dead.source, dead.Group)
 	dead.unconfirmed = c.limits.isUnconfirmed(dead)
+	dead.isExcluded = c.exclusions.covers(dead)
 	dead.isBeforeOldPosition = c.oldPositions.covers(dead)
 }

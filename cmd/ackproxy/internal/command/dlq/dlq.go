@@ -8,6 +8,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -52,7 +54,7 @@ prints the next command.` + clusterHelp,
 
 const clusterHelp = `
 
-A proxy on this machine names the brokers. Otherwise, add --bootstrap-server ADDR.`
+The command asks the proxy on this machine for the brokers. Without one, add --bootstrap-server ADDR.`
 
 // dlqFlags choose a cluster: the one of a policy in the configuration, the one at --bootstrap, a reader's, or the one
 // of a running proxy.
@@ -168,9 +170,23 @@ func (f *dlqFlags) findLocation(cmd *cobra.Command) (dlqLocation, error) {
 	file, _ := cmd.Flags().GetString("config")
 	cli.PrintWarnings(cmd.ErrOrStderr(), config.Report{Warnings: app.SpoolsBesideFileWarnings(c, file)})
 	if c.State.Dir != "" { // read the spool even if on_failure does not name it now: it may have named it before
-		location.spoolDir = dlq.SpoolDir(c.State.Dir, p.Name)
+		location.spoolDir = findSpoolDir(c.State.Dir, p.Name, file)
 	}
 	return location, nil
+}
+
+// findSpoolDir looks beside the configuration file if the working directory has no such spool, because the command may
+// run in another directory than the proxy.
+func findSpoolDir(stateDir, policy, file string) string {
+	here := dlq.SpoolDir(stateDir, policy)
+	if _, err := os.Stat(here); err == nil || file == "" || filepath.IsAbs(here) {
+		return here
+	}
+	beside := filepath.Join(filepath.Dir(file), here)
+	if _, err := os.Stat(beside); err == nil {
+		return beside
+	}
+	return here
 }
 
 // locationWithoutPolicy returns the cluster of the records, which is where a policy writes dead letters by default.
@@ -204,11 +220,11 @@ const filterKeysHelp = `
 
 Filters, as in --filter topic=orders. A dead letter must match all of them:
   state                    open, unconfirmed, replayed, discarded or accepted
-  topic, group, reason,    text, with the wildcards *, ? and [a-z]
+  topic, group, reason,    text, with the wildcards *, ? and [a-z]; write \* for a star, and \[ for a bracket
   message, key, header.NAME, member, client-id, principal, payload, id
-  template                 a message as the table shows it, with <*> for each number
+  template                 a message as the table shows it, with <*> for each number; no wildcards
   partition, offset        the place of the record in its source topic
-  hops                     1, plus the times that the record has failed again after a replay
+  hops                     how often the job has become a dead letter
   older, newer             an age such as 12h or 7d, or a time such as 2026-01-15T09:30
 Write key.in=a,b for one of several values, and key!=a to exclude a value.`
 

@@ -84,7 +84,7 @@ func TestDLQInspect(t *testing.T) {
 		t.Error("a value was shown")
 	}
 	if r = clitest.InProcess(t, "dlq", "inspect", "--bootstrap", at, "--filter", "older=5h"); r.Status != 0 ||
-		r.Out != "No matching dead letters in topic \"dlq.orders\".\n" {
+		r.Out != "No matching dead letters in topic \"dlq.orders\" (all that this user may see).\n" {
 		t.Errorf("got status %d, want 0 and no dead letters: %s%s", r.Status, r.Out, r.Err)
 	}
 

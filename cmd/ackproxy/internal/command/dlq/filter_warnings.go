@@ -19,6 +19,9 @@ func warnOfRegexpsInFilters(cmd *cobra.Command, terms []string) {
 		key, value, _ := strings.Cut(term, "=")
 		key = strings.TrimSuffix(strings.TrimSuffix(key, "!"), ".in")
 		rest := strings.ReplaceAll(globSyntax.ReplaceAllString(value, "x$1"), `\.`, ".")
+		if key == "template" && strings.Contains(strings.ReplaceAll(value, "<*>", ""), "*") {
+			cmd.PrintErrf("warning: the filter %q has no wildcards (for these, write message=)\n", term)
+		}
 		if key != "template" && pattern.DescribeRegexp(key, pattern.Pattern(rest)) != "" {
 			cmd.PrintErrf("warning: the filter %q looks like a regular expression, but is not read as one "+
 				"(the only wildcards are * for any text, ? for one character, and [a-z])\n", term)

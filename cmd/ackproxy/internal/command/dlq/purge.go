@@ -44,8 +44,8 @@ It needs Write and Delete on the topic, which "ackproxy acls --role operator --p
 
 Exit codes:
   0  the matching dead letters that are replayed, discarded or accepted are deleted, or there are none
-  1  some of them stay, matching dead letters wait in the spool of -c, or the command was refused
-     or could not finish
+  1  some may remain in the topic, or on the proxy's disk (checked only with -c), or the command
+     was refused or could not finish
   2  the configuration or the command line is wrong` + clusterHelp + filterHelp,
 		Example: `  ackproxy dlq purge -c ackproxy.yaml --topic dlq.orders
   ackproxy dlq purge -c ackproxy.yaml --topic dlq.orders --filter key=customer-17 --dry-run
@@ -64,7 +64,7 @@ Exit codes:
 	cmd.Flags().BoolVar(&o.MoveOtherRecords, "move-other-records", false,
 		"purge even if the topic has records that are not dead letters; they are moved, not deleted")
 	cmd.Flags().BoolVar(&o.Rewrite, "rewrite", false,
-		"move dead letters even where nothing is to be deleted, so that the brokers remove the files of an earlier purge")
+		"remove the bytes of an earlier purge from the brokers' disks; that purge says when to run this")
 
 	cmd.RunE = func(cmd *cobra.Command, _ []string) (err error) {
 		if o.Topic, err = requireSingleTopic(cmd, topics); err != nil {
@@ -83,6 +83,7 @@ Exit codes:
 
 		run.cmd = cmd
 		chosen := spoolSelection{cluster: flags.cluster, topic: o.Topic, filter: o.Filter, withoutPayload: o.Filter}
+		chosen.withSpares = true
 		return runThenFailIfSpooled(cmd, location, chosen, func() error { return run.purge(o) })
 	}
 	return cmd
@@ -126,6 +127,10 @@ func (r *purgeRun) purge(o redrive.PurgeOptions) error {
 
 	if err != nil {
 		return r.explainError(err)
+	}
+	matching := result.Deleted + result.MatchingNotClosed + result.Kept.OnlyPayload + result.Kept.HigherCount
+	if matching == 0 && r.cmd.Flags().Changed("filter") && !o.Rewrite {
+		warn("the filter matches no dead letter")
 	}
 	return explainUndeletedLetters(result)
 }
@@ -185,6 +190,11 @@ func explainUndeletedLetters(result redrive.PurgeResult) error {
 	if n := result.Kept.OnlyPayload + result.Kept.HigherCount; n > 0 {
 		causes = append(causes, fmt.Errorf("%s cannot be deleted yet: first replay or discard the open and unconfirmed "+
 			"dead letters that need %s", english.Count(n, "dead letter"), english.OneOrMany(n, "it", "them")))
+	}
+	if n := result.Unchecked; n > 0 {
+		causes = append(causes, fmt.Errorf("%s not checked, for lack of the filter's key or header. To delete %s too, "+
+			"purge without that filter, or with --filter payload!=full",
+			english.Count(n, "dead letter")+english.OneOrMany(n, " was", " were"), english.OneOrMany(n, "it", "them")))
 	}
 	if n := result.BehindTransaction; n > 0 {
 		causes = append(causes, fmt.Errorf("an open transaction in the topic hides up to %s, and the moved dead letters "+

@@ -4,13 +4,18 @@ import (
 	"bytes"
 	"encoding/json"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/clitest"
+	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/internal/spool"
+	"github.com/ackproxy/ackproxy/policy/dlq/letter"
 	"github.com/ackproxy/ackproxy/policy/dlq/redrive"
 )
 
@@ -94,4 +99,28 @@ func TestIgnoreGroupsFlag(t *testing.T) {
 			t.Errorf("%s: got no error", arg)
 		}
 	}
+}
+
+// The proxy would write the payload after the purge. The command runs in another directory than the proxy.
+func TestPurgeNamesAPayloadInTheSpool(t *testing.T) {
+	file := dlqConfig(t, withLetters(t, 1), "state")
+	store, err := spool.Open(filepath.Join(filepath.Dir(file), "state", "dlq-dead"), spool.Options{MaxBytes: 1 << 20})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer store.Close()
+
+	facts := letter.Letter{Group: "billing", Topic: "orders", TopicID: codec.UUID{1}, Payload: letter.Full, Time: time.Now()}
+	spare := letter.Record{Topic: "dlq.orders", Key: []byte("olga"), Headers: facts.Headers(letter.KIP1191)}
+	queue, err := store.Queue("@dlq.orders!spare!refused")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := queue.Append(t.Context(), spare.Append(nil)); err != nil {
+		t.Fatal(err)
+	}
+
+	command := "purge --yes --topic dlq.orders -c " + file
+	wantOutput(t, "", command+" --filter key=olga", 1, "payload of 1 matching dead letter", "--delete-payloads")
+	wantOutput(t, "", command+" --filter key=bob", 0, "the filter matches no dead letter")
 }

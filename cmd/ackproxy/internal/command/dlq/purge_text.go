@@ -75,8 +75,8 @@ func printUnerasedMatches(out io.Writer, cmd *cobra.Command, plan redrive.PurgeR
 			suggestDLQCommand(cmd, "discard", cli.GivenFlags(cmd, "topic", "filter")...))
 	}
 	if n := plan.Unchecked; n > 0 {
-		fmt.Fprintf(out, "%s may match too, but %s the filter's key or header. Choose %s by partition and offset.\n",
-			english.Count(n, "dead letter"), english.OneOrMany(n, "lacks", "lack"), english.OneOrMany(n, "it", "them"))
+		fmt.Fprintf(out, "%s cannot be checked, for lack of the filter's key or header, and may match too.\n",
+			english.Count(n, "dead letter"))
 	}
 	if n := plan.BehindTransaction; n > 0 {
 		fmt.Fprintf(out, "Up to %s behind an open transaction cannot be read, and would stay.\n", english.Count(n, "record"))
@@ -97,7 +97,8 @@ func printMove(out io.Writer, plan redrive.PurgeResult) {
 		fmt.Fprintf(out, " The topic's retention then starts again, so Kafka keeps %s up to %s longer.\n",
 			english.OneOrMany(plan.Moved, "it", "them"), formatRoundedUp(time.Since(plan.OldestMoved)))
 	} else {
-		fmt.Fprintf(out, " Kafka keeps %s without a time limit, as before.\n", english.OneOrMany(plan.Moved, "it", "them"))
+		fmt.Fprintf(out, " The topic has no retention limit, so that does not change how long %s.\n",
+			english.OneOrMany(plan.Moved, "it stays", "they stay"))
 	}
 }
 
@@ -128,7 +129,8 @@ func printDiskRemoval(out io.Writer, cmd *cobra.Command, plan redrive.PurgeResul
 		fmt.Fprintf(out, "The deleted bytes leave the brokers' disks %s.\n", delay)
 	case plan.SegmentMs > 0:
 		before := time.UnixMilli(time.Now().UnixMilli() - plan.SegmentMs)
-		fmt.Fprintf(out, "What was purged before %s leaves the brokers' disks %s.\n", formatMinute(before), delay)
+		fmt.Fprintf(out, "What was purged before %s leaves the brokers' disks %s.\n"+
+			"What was purged later stays there until you run this again.\n", formatMinute(before), delay)
 	}
 }
 

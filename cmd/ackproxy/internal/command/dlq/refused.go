@@ -15,7 +15,7 @@ import (
 func newRefusedCmd() *cobra.Command {
 	var format cli.OutputFormat
 	var dir string
-	var retry, remove bool
+	var retry, remove, removeSpares bool
 	cmd := &cobra.Command{
 		Use:   "refused",
 		Short: "Retry or delete the dead letters that their topic has refused",
@@ -38,6 +38,8 @@ Exit codes:
 	cmd.Flags().StringVar(&dir, "spool", "", "the spool's `DIR`: dlq-NAME in state.dir, for a policy called NAME")
 	cmd.Flags().BoolVar(&retry, "retry", false, "send them to their topic again")
 	cmd.Flags().BoolVar(&remove, "delete", false, "delete them permanently")
+	cmd.Flags().BoolVar(&removeSpares, "delete-payloads", false,
+		"delete the payloads that wait in the spool, because their dead letters were written without them")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		request := spoolrequest.Request("")
 		outcome := ""
@@ -46,6 +48,11 @@ Exit codes:
 			return cli.UsageErrorf("--spool is missing (write STATE/dlq-NAME, as in /var/lib/ackproxy/dlq-dlq)")
 		case retry && remove:
 			return cli.UsageErrorf("--retry and --delete cannot be used together")
+		case removeSpares && (retry || remove):
+			return cli.UsageErrorf("--delete-payloads cannot be used together with --retry or --delete")
+		case removeSpares:
+			request = spoolrequest.DeleteSpares
+			outcome = " The proxy is now deleting them."
 		case retry:
 			request = spoolrequest.Retry
 			outcome = " The proxy is now sending them again. Its log says if their topic still refuses one."
@@ -56,7 +63,7 @@ Exit codes:
 
 		refused := 0
 		unreadable, err := dlq.ReadSpool(dir, func(w *dlq.Waiting) {
-			if w.Refused {
+			if (removeSpares && w.Spare) || (!removeSpares && w.Refused) {
 				refused++
 			}
 		})
@@ -85,6 +92,9 @@ Exit codes:
 		}
 
 		found := english.Count(refused, "refused dead letter")
+		if removeSpares {
+			found = english.Count(refused, "waiting payload")
+		}
 		if unreadable > 0 {
 			found += " and " + english.Count(unreadable, "unreadable dead letter")
 		}

@@ -109,7 +109,7 @@ func TestInspectFindsConfiguredNames(t *testing.T) {
 	file := clitest.ConfigFile(t, fmt.Sprintf("upstream: {bootstrap: [%q]}\nstate: {dir: %q}\n"+
 		"policies: [{name: dlq, builtin: dlq, config: {allowed_prefix: '', topic: '{topic}-dlt'}}]",
 		clitest.Cluster(t, kfake.SeedTopics(1, "pay", "pay-dlt")), t.TempDir()))
-	wantOutput(t, "", "inspect -c "+file, 0, `No dead letters in topic "pay-dlt".`)
+	wantOutput(t, "", "inspect -c "+file, 0, `No dead letters in topic "pay-dlt" (all`)
 }
 
 func TestSkippedRecordsGiveBoundedOutput(t *testing.T) {

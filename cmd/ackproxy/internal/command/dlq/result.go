@@ -40,7 +40,7 @@ func printRedriveResult(cmd *cobra.Command, r redrive.Result) {
 	printSkipped(out, r)
 	printCountIfPositive(out, r.Younger, "left for a later run: too new for --filter older")
 	printCountIfPositive(out, r.Filtered, "not selected by the filters")
-	printCountIfPositive(out, r.Duplicates, "not needed: already replayed, or another dead letter of the same job")
+	printCountIfPositive(out, r.Duplicates, "not needed: the job is already replayed")
 	printCountIfPositive(out, r.Accepted, "not needed: the group has finished the job since")
 	printCountIfPositive(out, r.Discarded, "not needed: discarded earlier. To replay discarded dead letters, add --include discarded")
 	printNounCountIfPositive(out, r.Skipped.NoLetter, "ignored: not a dead letter", "ignored: not dead letters")
@@ -166,7 +166,7 @@ func printRetryCommands(cmd *cobra.Command, r redrive.Result) {
 	}
 
 	for _, topic := range slices.Sorted(maps.Keys(r.RepeatingGroups)) {
-		cmd.PrintErrf("These groups read %s, and would get records again that have not failed there: %s. "+
+		cmd.PrintErrf("These groups read %s, and would get records again for which they have no open dead letter: %s. "+
 			"Use --to with a topic that only the failed group reads, or delete groups that are no longer used.\n",
 			topic, joinGroups(r.RepeatingGroups[topic]))
 	}

@@ -66,7 +66,7 @@ func (i *inspection) printRows(out io.Writer, rows []redrive.Row, readAll bool) 
 		fmt.Fprintf(out, "It is not known which dead letters are still open, because topic %q could not be read.\n",
 			redrive.HistoryTopic)
 	case total.Open+total.Unconfirmed == 0:
-		fmt.Fprintln(out, "None of these dead letters is open.")
+		fmt.Fprintln(out, "None of these dead letters is open. The command has read "+i.describePlace()+".")
 	}
 
 	printAcceptedLateRows(out, rows)
@@ -87,16 +87,25 @@ func describeTotal(total redrive.RecordCounts) string {
 		failed, total.Open, total.Unconfirmed, total.Replayed, total.Discarded, total.Accepted)
 }
 
+// describePlace keeps an all-clear from seeming to cover the topics that the brokers hide, which they do without a sign.
+func (i *inspection) describePlace() string {
+	if len(i.topics) == 0 {
+		return "the spool"
+	}
+	place := english.NamedList("topic", i.topics, maxCommands)
+	if !i.cmd.Flags().Changed("topic") {
+		place += " (all that this user may see)"
+	}
+	return place
+}
+
 // describeNoDeadLetters says where the command has looked.
 func (i *inspection) describeNoDeadLetters() string {
 	if i.noTopicReason != "" {
 		return "No dead letters: " + term.Visible(i.noTopicReason) + "."
 	}
 
-	place := "the spool"
-	if len(i.topics) > 0 {
-		place = english.NamedList("topic", i.topics, maxCommands)
-	}
+	place := i.describePlace()
 	if i.filter.String() != "" {
 		return "No matching dead letters in " + place + "."
 	}

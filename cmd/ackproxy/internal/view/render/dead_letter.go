@@ -44,7 +44,7 @@ func (w *storyWriter) writeDLQShowCommand() {
 	}
 
 	id := fmt.Sprintf("%s/%s/%d/%d", r.Group, r.TopicID, r.Partition, r.Offset)
-	w.text.WriteString("This command shows the dead letter, until retention removes it:\n  " +
+	w.text.WriteString("This command shows the dead letter, until a purge or retention removes it:\n  " +
 		suggest.Command(append(args, "--filter", suggest.Filter("id", id))...) + "\n")
 
 	if w.clusterFlags == nil && !isDemo(s) && !suggest.ViaKubectl() {
