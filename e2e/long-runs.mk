@@ -107,7 +107,7 @@ crash: ## check: kill ackproxy RUNS times (100), look for missing dead letters, 
 
 redrive.release = RUNS=40 FREEZES=12
 redrive: FREEZES = 30
-redrive: ## check: kill a redrive RUNS times (100) and freeze it FREEZES times (30) on three brokers, and test its pace, beside the ackproxy OLD (10 minutes)
+redrive: ## check: kill a redrive RUNS times (100) and freeze it FREEZES times (30) on three brokers, and test its pace, beside the ackproxy OLD (12 minutes)
 	E2E_REDRIVE_KILLS=$(RUNS) E2E_REDRIVE_FREEZES=$(FREEZES) E2E_REDRIVE_SEED=$(SEED) \
 	  .ci/once go test -v -count 1 -timeout 60m -run TestRedriveUnderFaults ./e2e
 	E2E_OLD_ACKPROXY=$(OLD) .ci/once go test -tags rules -v -count 1 -parallel 1 -timeout 30m -run TestRedrivePace ./e2e
