@@ -23,7 +23,7 @@ func TestPayloadIsKept(t *testing.T) {
 			f.create(f.dlq, queueAllowed+"=true")
 			f.start("")
 			f.keeps(randomRecord(10), 2, queueTopic+"="+f.dlq)
-			f.redrive("", 0, "Replayed 1 ", "1 not needed: already replayed, or another dead letter")
+			f.redrive("", 0, "Replayed 1 ", "1 not needed: the job is already replayed")
 		},
 		"queue-too-small": func(f *dlqFixture) {
 			f.create(f.dlq+"-broker", queueAllowed+"=true")

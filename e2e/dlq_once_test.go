@@ -45,7 +45,7 @@ func lateRejects(f *dlqFixture) {
 		f.rejectLate(member, n+1)
 	}
 	testkit.Within(f.T, time.Minute, "three dead letters", func() bool { return f.metric("letters_total") >= 3 })
-	f.redrive("", 0, "Replayed 1 ", "another dead letter of the same job")
+	f.redrive("", 0, "Replayed 1 ", "not needed: the job is already replayed")
 	f.read(f.topic, 2)
 }
 
