@@ -32,14 +32,13 @@ func (r *redriver) newBatchChecks(ctx context.Context) (batchChecks, error) {
 	return batchChecks{versions: map[uint64]int64{}}, nil
 }
 
-// takeBatch takes up to size candidates from the queue, for the target of the first. It skips those that fail a check.
-func (r *redriver) takeBatch(ctx context.Context, size int) (batch []*candidate, err error) {
+// takeBatch takes up to size candidates for one target from the queue. It skips those that fail a check.
+func (r *redriver) takeBatch(ctx context.Context, target string, size int) (batch []*candidate, err error) {
 	checks, err := r.newBatchChecks(ctx)
 	if err != nil {
 		return nil, err
 	}
 
-	target := r.queue.waiting[0].dead.source.Target
 	inBatch := map[indexKey]bool{}
 	var rest []*candidate
 	for _, c := range r.queue.waiting {

@@ -103,6 +103,16 @@ func (u *groupUsage) readersByTopic() map[string][]string {
 	return readers
 }
 
+func (u *groupUsage) movedOffByTopic() map[string][]string {
+	groups := map[string][]string{}
+	for at := range u.offsets {
+		if u.hasMovedOff(at.group, at.topic) {
+			addGroups(&groups, at.topic, []string{at.group})
+		}
+	}
+	return groups
+}
+
 // hasMovedOff reports whether a group is busy, but only with other topics.
 func (u *groupUsage) hasMovedOff(group, topic string) bool {
 	return u.isSettled[group] && !u.subscribed[groupTopic{group: group, topic: topic}]

@@ -13,34 +13,56 @@ import (
 
 // This file keeps a run from sending more than the share groups of a target can take.
 
-// findRoomOrPause returns how many records the next batch for a target may have. If that is 0, it has paused.
-func (r *redriver) findRoomOrPause(ctx context.Context, targetName string) (int, error) {
-	target := r.targets[targetName]
+// findRoomOrPause returns the first target in the queue that has room, and for how many records. If there is none, it
+// pauses, and the room is 0.
+func (r *redriver) findRoomOrPause(ctx context.Context) (target string, room int, err error) {
+	var pauses []time.Duration
+	isFull := map[string]bool{}
+	for _, c := range r.queue.waiting {
+		target = c.dead.source.Target
+		if isFull[target] {
+			continue
+		}
+
+		room, pause := r.findRoom(ctx, r.targets[target])
+		if err := ctx.Err(); err != nil || room > 0 { // a pacer takes that error for an unreadable group
+			return target, room, err
+		}
+		isFull[target] = true
+		pauses = append(pauses, pause)
+	}
+	return "", 0, contexts.Sleep(ctx, slices.Min(pauses))
+}
+
+// findRoom returns how many records the next batch for a target may have, or else when to ask again.
+func (r *redriver) findRoom(ctx context.Context, target *targetTopic) (room int, pause time.Duration) {
 	switch {
 	case r.DryRun || target == nil:
-		return MaxBatchRecords, nil
+		return MaxBatchRecords, 0
 	case r.Rate > 0:
-		return min(r.maxBatchSize, r.Rate), nil
+		return min(r.maxBatchSize, r.Rate), 0
 	}
 
-	room := r.maxBatchSize
+	room = r.maxBatchSize
 	announced := int(r.countAnnouncedCopies(target))
 	for _, pacer := range target.pacers {
 		if pacer.Obstacle != "" {
 			continue
 		}
-		if roomInGroup := pacer.Room(ctx) - announced; pacer.Obstacle == "" && roomInGroup <= 0 {
-			return 0, contexts.Sleep(ctx, pacer.Pause())
-		} else if pacer.Obstacle == "" {
-			room = min(room, roomInGroup)
+		roomInGroup := pacer.Room(ctx) - announced
+		if pacer.Obstacle != "" {
+			continue
 		}
-	}
-	if err := ctx.Err(); err != nil { // a pacer takes that for an unreadable group
-		return 0, err
+		if roomInGroup <= 0 {
+			return 0, pacer.Pause()
+		}
+		room = min(room, roomInGroup)
 	}
 
-	r.reportUnpacedGroups(target)
-	return room, nil
+	if ctx.Err() == nil {
+		r.reportUnpacedGroups(target)
+	}
+	return room, 0
 }
 
 // startPacers looks at the share groups that receive a batch, and reports whether a new one can set the pace.

@@ -12,17 +12,23 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/ackproxy/ackproxy/policy/dlq/letter"
 )
 
-// worker is a member of the group billing. It takes all waiting records at once, as Kafka's consumer does.
+// worker is a member of a share group. It takes all waiting records at once, as Kafka's consumer does.
 type worker struct {
 	jobs, largestBatch atomic.Int64
 	isPaused           atomic.Bool
 }
 
 func (r *virtualRig) startWorker(timePerJob time.Duration) *worker {
-	r.cluster.SetGroupConfigs("billing", map[string]string{"share.auto.offset.reset": "earliest"})
-	client := r.newClient(kgo.ShareGroup("billing"), kgo.ConsumeTopics("orders"), kgo.FetchMaxWait(100*time.Millisecond))
+	return r.startWorkerOf("billing", timePerJob, "orders")
+}
+
+func (r *virtualRig) startWorkerOf(group string, timePerJob time.Duration, topics ...string) *worker {
+	r.cluster.SetGroupConfigs(group, map[string]string{"share.auto.offset.reset": "earliest"})
+	client := r.newClient(kgo.ShareGroup(group), kgo.ConsumeTopics(topics...), kgo.FetchMaxWait(100*time.Millisecond))
 	w := &worker{}
 	var running sync.WaitGroup
 	r.t.Cleanup(running.Wait)
@@ -151,6 +157,63 @@ func TestRateReplacesPacing(t *testing.T) {
 		result := r.replay(o, 100)
 		if took := time.Since(startedAt); took < 4*time.Second || took > 8*time.Second || len(result.Unpaced) > 0 {
 			r.t.Errorf("the run took %s, want about 5s: %+v", took, result)
+		}
+	})
+}
+
+func TestGroupWithAStandingBacklogGetsItsRecordsInFewRounds(t *testing.T) {
+	inVirtualTime(t, func(r *virtualRig) {
+		r.putLetters(0, 200, 1)
+		r.startWorker(90 * time.Millisecond)
+		var producing sync.WaitGroup
+		r.t.Cleanup(producing.Wait)
+		producing.Go(func() {
+			for n := 0; r.t.Context().Err() == nil; n++ {
+				r.client.Produce(r.t.Context(), &kgo.Record{Topic: "orders", Partition: int32(n % 3)}, nil)
+				if n > 150 {
+					time.Sleep(100 * time.Millisecond)
+				}
+			}
+		})
+		time.Sleep(20 * time.Second)
+
+		startedAt := time.Now()
+		if result := r.replay(r.options(), 200); time.Since(startedAt) > 2*time.Minute || len(result.Unpaced) > 0 {
+			r.t.Errorf("the run took %s: %+v", time.Since(startedAt), result)
+		}
+	})
+}
+
+func (r *virtualRig) putLettersOfRetry(group string, count int) {
+	for offset := range count {
+		put(r.t, r.client, dead(offset, func(l *letter.Letter) { l.Topic, l.Group = "retry", group }))
+	}
+}
+
+func TestSlowGroupDoesNotHoldUpAnother(t *testing.T) {
+	inVirtualTime(t, func(r *virtualRig) {
+		r.putLetters(0, 40, 1)
+		r.putLettersOfRetry("mail", 10)
+		r.startWorker(2 * time.Second)
+		fast := r.startWorkerOf("mail", time.Millisecond, "retry")
+
+		var early atomic.Int64
+		time.AfterFunc(10*time.Second, func() { early.Store(fast.jobs.Load()) })
+		if r.replay(r.options(), 50); early.Load() != 10 {
+			r.t.Errorf("the fast group has finished %d of 10 jobs after 10 s", early.Load())
+		}
+	})
+}
+
+func TestPausedGroupIsAwaitedOnceForAllItsTopics(t *testing.T) {
+	inVirtualTime(t, func(r *virtualRig) {
+		r.putLetters(0, 5, 1)
+		r.putLettersOfRetry("billing", 5)
+		r.startWorkerOf("billing", time.Second, "orders", "retry").isPaused.Store(true)
+
+		startedAt := time.Now()
+		if r.replay(r.options(), 10); time.Since(startedAt) > 70*time.Second {
+			r.t.Errorf("the run took %s, want two lock durations", time.Since(startedAt))
 		}
 	})
 }

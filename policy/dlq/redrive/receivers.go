@@ -43,6 +43,7 @@ func (f failedGroups) groupBit(topic, group string) uint16 {
 type topicReaders struct {
 	byTopic     map[string][]string // sorted
 	hiddenCause string              // why further groups may read them; empty: there are no others
+	movedOff    map[string][]string // by topic: the groups that have an offset there, but are busy with other topics
 	// skipTarget has the stopped groups of Options.To that would begin after the replayed records. It is sorted.
 	skipTarget []string
 	// mayHideTarget is set if the brokers are known to hide groups, so that one of these may read Options.To.
@@ -95,6 +96,7 @@ func (r *redriver) loadReaders(ctx context.Context) error {
 	}
 	r.readers = &topicReaders{
 		byTopic: byTopic, hiddenCause: hiddenCause, skipTarget: skipTarget, mayHideTarget: mayHideTarget,
+		movedOff: usage.movedOffByTopic(),
 	}
 	return nil
 }
@@ -190,6 +192,11 @@ func (r *redriver) skipIfWrongGroupsReceive(counts *Result, dead *deadLetter, re
 
 // warnOfHiddenGroups says what the run could not check about a record that it replays.
 func (r *redriver) warnOfHiddenGroups(dead *deadLetter) {
+	for _, group := range r.readers.movedOff[dead.source.Target] {
+		r.warnOnce(fmt.Sprintf("the group %q has an offset in %s, but reads only other topics now: if it comes back, it "+
+			"gets the replayed records too", group, dead.source.Target))
+	}
+
 	switch target, cause := dead.source.Target, r.readers.hiddenCause; {
 	case cause == "":
 	case target == dead.Topic:

@@ -39,16 +39,16 @@ type shipment struct {
 
 // replayNextBatch replays waiting candidates of one target, or waits until its groups have room.
 func (r *redriver) replayNextBatch(ctx context.Context) error {
-	room, err := r.findRoomOrPause(ctx, r.queue.waiting[0].dead.source.Target)
+	targetName, room, err := r.findRoomOrPause(ctx)
 	if err != nil || room == 0 {
 		return err
 	}
-	batch, err := r.takeBatch(ctx, min(room, r.countAllowedByLimit()))
+	batch, err := r.takeBatch(ctx, targetName, min(room, r.countAllowedByLimit()))
 	if err != nil || len(batch) == 0 {
 		return err
 	}
 
-	target := r.targets[batch[0].dead.source.Target]
+	target := r.targets[targetName]
 	hasStartedPacers, err := r.startPacers(ctx, target, batch)
 	switch {
 	case err != nil, hasStartedPacers && !r.DryRun:

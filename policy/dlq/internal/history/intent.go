@@ -1,10 +1,13 @@
 package history
 
 import (
+	"cmp"
 	"fmt"
 	"hash/crc32"
 	"maps"
 	"slices"
+	"strconv"
+	"strings"
 	"time"
 )
 
@@ -153,20 +156,32 @@ func (s *Intents) addClaim(entry *Entry) bool {
 		return false
 	}
 
-	key := intentKey{target: entry.Target}
-	claim := &Claim{Entry: *entry}
-	var index int
-	_, err := fmt.Sscanf(entry.Claim, claimFormat, &key.producer, &key.partition, &index, &claim.IDHash)
-	claim.Intent = s.unfinished[key]
-	if err != nil || claim.Intent == nil || index < 0 || index >= len(claim.Intent.Claims) {
+	key, index, idHash, err := parseClaim(entry)
+	intent := s.unfinished[key]
+	if err != nil || intent == nil || index < 0 || index >= len(intent.Claims) {
 		return false
 	}
 
-	if claim.Intent.Claims[index] == nil {
-		claim.Intent.Claims[index] = claim
+	if intent.Claims[index] == nil {
+		claim := &Claim{Entry: *entry, Intent: intent, IDHash: idHash}
+		intent.Claims[index] = claim
 		s.claims[newSourceKey(entry)] = append(s.claims[newSourceKey(entry)], claim)
 	}
 	return true
+}
+
+// parseClaim reads claimFormat. fmt.Sscanf would take a fifth of the time of a command.
+func parseClaim(entry *Entry) (key intentKey, index int, idHash uint32, err error) {
+	fields := strings.SplitN(entry.Claim, " ", 4)
+	if len(fields) != 4 {
+		return intentKey{}, 0, 0, errMalformed
+	}
+
+	partition, partitionErr := strconv.ParseInt(fields[1], 10, 32)
+	index, indexErr := strconv.Atoi(fields[2])
+	hash, hashErr := strconv.ParseUint(fields[3], 16, 32)
+	key = intentKey{target: entry.Target, producer: fields[0], partition: int32(partition)}
+	return key, index, uint32(hash), cmp.Or(partitionErr, indexErr, hashErr)
 }
 
 func (s *Intents) takeBack(tombstone *Entry) {

@@ -149,13 +149,15 @@ func (p *Pacer) addSample(now sample) {
 
 // window returns how many copies may be unfinished: one for each member, plus what one member finishes in a quarter of
 // the lock duration, since one member can get them all. It grows only with finished copies, because jobs that have
-// failed may be much slower than the others.
+// failed may be much slower than the others. But each round waits behind the group's own backlog, so it may be as large
+// as that.
 func window(before, now sample, members int, lock time.Duration) int64 {
 	elapsed := max(now.at.Sub(before.at), time.Millisecond)
 	recordsPerMember := float64(now.finishedRecords-before.finishedRecords) / float64(members)
 	inQuarterLock := int64(recordsPerMember * float64(lock/4) / float64(elapsed))
 	proven := (now.finishedCopies - before.finishedCopies) * 3 / 4
-	return int64(members) + max(min(inQuarterLock, proven), 0)
+	ownBacklog := now.waitingRecords - now.waitingCopies
+	return int64(members) + max(min(inQuarterLock, max(proven, ownBacklog)), 0)
 }
 
 // Pause returns how long to wait before Room is worth another call.

@@ -246,6 +246,10 @@ func TestDLQRedriveLeft(t *testing.T) {
 	redrive(1, "Replayed 2 dead letters from dlq.orders to orders."+left,
 		"ackproxy: 1 dead letter of dlq.orders was not replayed")
 	redrive(1, "Replayed 0 dead letters from dlq.orders."+left, "  ackproxy dlq discard ")
+	advice := clitest.InProcess(t, "dlq", "redrive", "--bootstrap", at, "--topic", "dlq.orders").Err
+	_, discard, _ := strings.Cut(advice, "ackproxy dlq ")
+	discard, _, _ = strings.Cut(strings.ReplaceAll(discard, "'", ""), "\n")
+	wantOutput(t, "", discard, 0, "Would discard 1 dead letter")
 	redrive(2, "", "ackproxy: --topic: a run reads one topic", "--topic", "dlq.other")
 	redrive(0, "Replayed 0 dead letters", "warning: the filters match no open", "--filter", "key=a,b")
 

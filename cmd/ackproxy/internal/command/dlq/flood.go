@@ -28,7 +28,7 @@ type unpacedGroups struct {
 var unpacedPhrases = map[string]string{
 	"stopped":    "has no running consumer of the topic",
 	"behind":     "is paused or far behind",
-	"unreadable": "cannot be observed (that needs Describe on the group)",
+	"unreadable": "cannot be observed (that needs Describe on the group and on all its topics)",
 }
 
 func (u *unpacedGroups) add(causes map[string]string, records int64) {

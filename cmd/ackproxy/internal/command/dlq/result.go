@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -126,7 +127,7 @@ var uncertainAdvice = map[string]string{
 }
 
 // printRetryCommands prints the commands that replay what the run has skipped for lack of a flag.
-func printRetryCommands(cmd *cobra.Command, r redrive.Result) {
+func printRetryCommands(cmd *cobra.Command, r redrive.Result, startedAt time.Time) {
 	args := cli.GivenFlags(cmd,
 		"topic", "records", "to", "filter", "include", "afresh", "max-hops", "rate", "batch-records", "limit")
 	args = append(args, givenIgnoreGroups(cmd)...)
@@ -182,10 +183,8 @@ func printRetryCommands(cmd *cobra.Command, r redrive.Result) {
 	}
 	mayHideFailedJobs := slices.Contains(r.UncertainCauses, "delivery_limit") // inspect knows when a discard is safe
 	if r.Topic != "" && r.Unsettled() > 0 && !r.DryRun && !r.Limited && !mayHideFailedJobs {
-		discard := append(cli.GivenFlags(cmd, "topic", "filter"), "--dry-run")
-		if !cmd.Flags().Changed("filter") {
-			discard = append(discard, "--all")
-		}
+		notNewer := "older=" + startedAt.UTC().Format(time.RFC3339Nano) // replayed jobs may fail again meanwhile
+		discard := append(cli.GivenFlags(cmd, "topic", "filter"), "--filter", notNewer, "--dry-run")
 		cmd.PrintErrln("If the skipped jobs need not run, discard their dead letters. To preview that:")
 		cmd.PrintErrln("  " + suggestDLQCommand(cmd, "discard", discard...))
 	}
