@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+
+	"github.com/ackproxy/ackproxy/internal/settings/pattern"
 )
 
 // DLQCluster is an element of the response to GET /dlq-clusters: a cluster to which a proxy writes dead letters. A
@@ -20,6 +22,8 @@ type DLQCluster struct {
 	Prefix    string   `json:"prefix"` // see dlqname.Scheme
 	Templates []string `json:"templates"`
 	Spooled   int      `json:"spooled,omitempty"` // dead letters in the policy's spool, for all its clusters
+
+	Paused []pattern.Pattern `json:"paused,omitempty"` // the groups whose members the proxy gives no records
 }
 
 // Brokers says how a proxy reaches a cluster. It has no credentials, and names no file.

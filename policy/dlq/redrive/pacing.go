@@ -75,7 +75,11 @@ func (r *redriver) startPacers(ctx context.Context, target *targetTopic, batch [
 		return r.catalog.countCopies(topicPartition{topic: target.id, partition: partition}, from)
 	}
 	for _, group := range r.findShareGroupsOf(target, batch) {
-		if target.pacers[group] == nil {
+		switch {
+		case target.pacers[group] != nil:
+		case r.IsPaused != nil && r.IsPaused(ctx, group):
+			target.pacers[group] = &pace.Pacer{Obstacle: pace.Paused}
+		default:
 			target.pacers[group] = pace.Start(ctx, r.client, group, target.topic, countCopies)
 			hasStarted = hasStarted || target.pacers[group].Obstacle == ""
 		}

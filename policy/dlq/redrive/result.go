@@ -29,7 +29,8 @@ type Result struct {
 	Warnings    []string            `json:"warnings,omitempty"` // what the run could not check or remember
 	// ShareGroups has the share groups that would receive the records of a dry run, as far as they are known.
 	ShareGroups []string `json:"share_groups,omitempty"`
-	// Unpaced has the share groups that could not set the pace, each with the cause: stopped, behind or unreadable.
+	// Unpaced has the share groups that could not set the pace, each with the cause: stopped, paused, behind or
+	// unreadable.
 	Unpaced map[string]string `json:"unpaced,omitempty"`
 
 	Discarded    int64 `json:"discarded"`     // not replayed, because of Discard

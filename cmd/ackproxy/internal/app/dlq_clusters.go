@@ -10,6 +10,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/inspect/source"
 	"github.com/ackproxy/ackproxy/internal/kafka/dlqname"
 	"github.com/ackproxy/ackproxy/internal/kafka/kafkaclient"
+	"github.com/ackproxy/ackproxy/internal/settings/pattern"
 	"github.com/ackproxy/ackproxy/policy/dlq"
 )
 
@@ -29,8 +30,24 @@ func (a *App) serveDLQClusters(w http.ResponseWriter, _ *http.Request) {
 		}
 	}
 
+	paused := a.listGroupsPausedByRules()
+	for i := range clusters {
+		clusters[i].Paused = paused
+	}
+
 	w.Header().Set("Content-Type", "application/json")
 	_ = json.NewEncoder(w).Encode(clusters) // the caller has gone
+}
+
+func (a *App) listGroupsPausedByRules() (groups []pattern.Pattern) {
+	for _, p := range a.rules {
+		for _, rule := range p.Status().InForce {
+			for _, group := range rule.PausedGroups() {
+				groups = append(groups, pattern.Pattern(group))
+			}
+		}
+	}
+	return groups
 }
 
 func (a *App) describeDLQClusters(p *config.Policy) []source.DLQCluster {

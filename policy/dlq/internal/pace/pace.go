@@ -21,7 +21,8 @@ type Obstacle string
 // The obstacles.
 const (
 	Stopped    Obstacle = "stopped"    // no member subscribes to the topic
-	Behind     Obstacle = "behind"     // it is paused, or far behind
+	Paused     Obstacle = "paused"     // only a proxy can tell
+	Behind     Obstacle = "behind"     // it is far behind, or finishes nothing
 	Unreadable Obstacle = "unreadable" // the brokers do not tell its members or offsets
 )
 

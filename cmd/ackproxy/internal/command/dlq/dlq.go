@@ -91,6 +91,7 @@ type dlqLocation struct {
 	source   *kafkaclient.Cluster    // the cluster of the records, if that may be another cluster
 	spoolDir string                  // spool directory of the policy; empty if it has none
 	limits   redrive.ConfiguredLimit // may be nil
+	proxy    localProxy
 }
 
 func (f *dlqFlags) resolveLocation(cmd *cobra.Command) (dlqLocation, error) {
@@ -167,6 +168,8 @@ func (f *dlqFlags) findLocation(cmd *cobra.Command) (dlqLocation, error) {
 	}
 
 	location := dlqLocation{opts: opts, source: source, names: config.DLQScheme(&parsed), limits: c.ConfiguredLimits()}
+	location.proxy.admin = string(c.Admin.Listen)
+	location.proxy.brokers, _, _ = (*kafkaclient.Cluster)(&cluster).Seeds() // Options has checked them
 	file, _ := cmd.Flags().GetString("config")
 	cli.PrintWarnings(cmd.ErrOrStderr(), config.Report{Warnings: app.SpoolsBesideFileWarnings(c, file)})
 	if c.State.Dir != "" { // read the spool even if on_failure does not name it now: it may have named it before

@@ -27,6 +27,7 @@ type unpacedGroups struct {
 
 var unpacedPhrases = map[string]string{
 	"stopped":    "has no running consumer of the topic",
+	"paused":     "is paused",
 	"behind":     "is paused or far behind",
 	"unreadable": "cannot be observed (that needs Describe on the group and on all its topics)",
 }

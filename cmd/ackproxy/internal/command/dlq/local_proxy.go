@@ -59,6 +59,7 @@ func (f *dlqFlags) locationOfLocalProxy(cmd *cobra.Command) (dlqLocation, error)
 	}
 
 	location := dlqLocation{opts: opts, names: dlqname.Scheme{Prefix: found.Prefix, Templates: found.Templates}}
+	location.proxy = localProxy{admin: f.admin, brokers: found.Brokers.Addresses}
 	if !kafkaclient.SharesAddress(found.Source.Addresses, found.Brokers.Addresses) {
 		location.source = anonymousCluster(found.Source)
 	}

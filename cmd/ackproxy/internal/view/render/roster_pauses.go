@@ -34,7 +34,7 @@ func findMetPauses(r *roster.Roster) metPauses {
 func (met metPauses) describeUnmet(s *proxystatus.Status, now time.Time) (names []string) {
 	for _, set := range s.Rules {
 		for _, rule := range set.InForce {
-			for _, group := range pausedPatterns(rule) {
+			for _, group := range rule.PausedGroups() {
 				if !slices.ContainsFunc(met[rule.Name], pattern.Pattern(group).Match) {
 					cause := "rule " + term.Visible(rule.Name) + ", no member seen" + describePauseEnd(s, rule.Name, now)
 					names = append(names, term.Visible(group)+" ("+cause+")")
@@ -43,16 +43,6 @@ func (met metPauses) describeUnmet(s *proxystatus.Status, now time.Time) (names 
 		}
 	}
 	return names
-}
-
-func pausedPatterns(rule proxystatus.Rule) []string {
-	switch {
-	case !rule.PausesGroups:
-		return nil
-	case rule.Groups == nil:
-		return []string{"*"}
-	}
-	return rule.Groups
 }
 
 // describePauseEnd continues the cause of a pause whose rule expires, or returns "".
