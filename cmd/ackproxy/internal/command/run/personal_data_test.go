@@ -50,7 +50,7 @@ func TestReadersWithoutPersonalData(t *testing.T) {
 			{"dlq inspect --filter payload=omitted --bootstrap " + broker, "client_reject 1 1 0"},
 			{"dlq inspect --bootstrap " + broker, "topic omitted"},
 			{"dlq inspect --bootstrap " + broker, "--reread orders --dry-run"},
-			{redrive, "1 skipped: without payload (a redrive needs"},
+			{redrive, "1 skipped: the dead letter lacks the record. --reread"},
 			{redrive + " --afresh billing", "--filter group=billing"},
 		} {
 			out, err := clitest.Command(t, strings.Fields(c.command)...).CombinedOutput()
