@@ -5,14 +5,17 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/app/embedded"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/clitest"
 	"github.com/ackproxy/ackproxy/internal/testkit"
 )
@@ -89,10 +92,21 @@ func TestDurableSpoolTakesTheRejectsOfADeniedTopic(t *testing.T) {
 
 func TestPauseOutlastsTheLetterThatStillFitsTheSpool(t *testing.T) {
 	inBothForms(t, func(t *testing.T, as form) {
-		r := newDefaultsRig(t, kfake.SeedTopics(1, "dlq.orders"), tenAttempts)
+		// The plain fake broker would answer a paused fetch with records.
+		broker, err := embedded.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, "orders", "dlq.orders"), tenAttempts)
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(broker.Close)
+		broker.SetGroupConfigs("billing", map[string]string{"share.auto.offset.reset": "earliest"})
+		r := &defaultsRig{t: t, broker: broker, state: t.TempDir()}
 		allow := r.denyDLQTopic()
 		r.start(as, "spool: {max_bytes: 1MiB}", "")
-		r.consume("billing", func(record *kgo.Record) { record.Ack(kgo.AckReject) })
+		var mostAttempts atomic.Int32
+		r.consume("billing", func(record *kgo.Record) {
+			mostAttempts.Store(max(mostAttempts.Load(), record.DeliveryCount()))
+			record.Ack(kgo.AckReject)
+		})
 
 		producer := r.client(kgo.DefaultProduceTopic("orders"), kgo.ManualFlushing())
 		for batch := 1; batch <= 2; batch++ {
@@ -106,6 +120,11 @@ func TestPauseOutlastsTheLetterThatStillFitsTheSpool(t *testing.T) {
 		}
 		awaitMetric(r.Instance, `ackproxy_dlq_unplaced{policy="dlq"} 0`)
 		awaitMetric(r.Instance, `ackproxy_paused_groups 1`)
+
+		time.Sleep(12 * time.Second) // long enough for several probes of the spool
+		if got := mostAttempts.Load(); got > 2 {
+			t.Errorf("a record has used %d attempts, want at most one more than the first", got)
+		}
 
 		allow()
 		awaitMetric(r.Instance, `ackproxy_paused_groups 0`)
