@@ -226,3 +226,24 @@ func TestStopWaitsForUnsureLettersThroughAnOutage(t *testing.T) {
 		r.wantReasons("lock_expired_at_limit")
 	})
 }
+
+// With Write on the history, the Accept goes there, and not into a note.
+func TestAcceptOfAnotherRecordAtTheOffsetEntersNoHistory(t *testing.T) {
+	t.Parallel()
+	for accepted, wantEntries := range map[string]int64{"failed": 1, "written after the election": 0} {
+		inVirtualTime(t, func(t *testing.T, r *rig) {
+			r.start(nil)
+			r.kept[0] = policy.Record{Value: []byte("failed")}
+			r.decide(r.request(1, reject(0, 0)))
+			r.acceptAgain(0, records{0: {Value: []byte(accepted)}}, policy.Answered)
+
+			var entries int64
+			for _, partition := range r.cluster.PartitionInfos(history.Topic) {
+				entries += partition.HighWatermark
+			}
+			if entries != wantEntries {
+				t.Errorf("an Accept of %q has left %d entries in the history, want %d", accepted, entries, wantEntries)
+			}
+		})
+	}
+}
