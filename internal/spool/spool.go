@@ -276,19 +276,6 @@ func (s *Store) Waiting(name string) bool {
 	return q != nil && q.Waiting() > 0
 }
 
-// Aside returns the number of entries that were set aside, and their size in bytes.
-func (s *Store) Aside() (entries int, bytes int64) {
-	for _, q := range s.Queues() {
-		if !q.hasSetAsideSuffix() {
-			continue
-		}
-		q.mu.Lock()
-		entries, bytes = entries+q.waiting, bytes+q.totalSegmentBytes()
-		q.mu.Unlock()
-	}
-	return entries, bytes
-}
-
 // Size returns the size of the spool on disk, and how long its oldest entry has waited. Entries that were set aside do
 // not count for the age.
 func (s *Store) Size() (bytes int64, oldest time.Duration) {

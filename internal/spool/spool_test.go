@@ -263,8 +263,16 @@ func TestAside(t *testing.T) {
 		if n, age := s.Size(); n != 2*(60+entryHead) || age != 0 {
 			t.Errorf("Size: got %d bytes of age %v, want the size of 2 entries and age 0", n, age)
 		}
-		if n, bytes := s.Aside(); n != 2 || bytes != 2*(60+entryHead) {
-			t.Errorf("Aside: got %d entries with %d bytes, want 2 entries and their size", n, bytes)
+		var entries int
+		var bytes int64
+		for _, q := range s.Queues() {
+			if q.hasSetAsideSuffix() {
+				entries += q.Waiting()
+				bytes += q.Bytes()
+			}
+		}
+		if entries != 2 || bytes != 2*(60+entryHead) {
+			t.Errorf("set aside: got %d entries with %d bytes, want 2 entries and their size", entries, bytes)
 		}
 		if err := queue(t, s, "q").Append(t.Context(), nil); !errors.Is(err, ErrFull) {
 			t.Errorf("Append to a full spool: got %v, want ErrFull", err)
