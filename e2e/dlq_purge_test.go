@@ -51,7 +51,7 @@ func eraseCustomer(f *dlqFixture) {
 	f.command("dlq purge --filter key=alice"+at, 2, "add --yes")
 	f.Log(f.command("dlq purge --filter key=alice --yes"+at, 0, "Deleted 1 dead letter", "stay on the brokers' disks", "--rewrite"))
 	if kept := f.read(f.dlq, 1)[0]; string(kept.Key) != "bob" {
-		f.Fatalf("got the dead letter of %s, want that of bob", kept.Key)
+		f.Fatalf("got the dead letter of %s, want bob's dead letter", kept.Key)
 	}
 
 	time.Sleep(2 * time.Second) // ten retention checks

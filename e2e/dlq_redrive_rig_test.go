@@ -20,7 +20,7 @@ import (
 	"github.com/ackproxy/ackproxy/policy/dlq/letter"
 )
 
-// firstFailedOffset is beyond all copies, so that no dead letter seems to be that of a replayed record.
+// firstFailedOffset is beyond all copies, so that no dead letter seems to belong to a replayed record.
 const firstFailedOffset = 1 << 30
 
 // redriveRig is a target topic that gets only the copies of redrives. It writes their dead letters without a proxy.

@@ -1,7 +1,7 @@
 package settings
 
 // resolveMergeKeys replaces each merge key below n with the keys that it brings. A mapping's own keys win, and then
-// those of the earlier source. A merge key whose value is no mapping stays, and is reported.
+// the earlier source's keys. A merge key whose value is no mapping stays, and is reported.
 func resolveMergeKeys(n *node, keyPathLength int) {
 	for _, item := range n.items {
 		resolveMergeKeys(item, keyPathLength)

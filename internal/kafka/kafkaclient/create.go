@@ -61,7 +61,7 @@ func (e *CreateError) Summary() string { return e.Error() }
 // Unwrap returns the code.
 func (e *CreateError) Unwrap() error { return e.Code }
 
-// Create creates the topic, or only asks whether that would work. It gives up those of its own choices that the cluster
+// Create creates the topic, or only asks whether that would work. It gives up any of its own choices that the cluster
 // refuses.
 func (t NewTopic) Create(ctx context.Context, client *kgo.Client, validateOnly bool) (Created, error) {
 	plan, err := t.planReplicas(ctx, client)

@@ -35,7 +35,7 @@ type closedPrefixes struct {
 	notes      []placedNote
 }
 
-// notedPrefix turns the kind of a note into that of its entry.
+// notedPrefix turns the kind of a note into the kind of its entry.
 const notedPrefix = "noted_"
 
 // placedNote is the note of an Accept. A mark takes the notes that it passes into the history, because a purge or a

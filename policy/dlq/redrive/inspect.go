@@ -122,7 +122,7 @@ type Letter struct {
 	// Copies has the records that replays have written, as TOPIC/PARTITION/OFFSET, separated by commas.
 	Copies string `json:"copies,omitempty"`
 
-	// ReplayedAt is the time of the latest replay, and DiscardedAt that of the latest discard. Zero: not known.
+	// ReplayedAt and DiscardedAt are the times of the latest replay and discard. Zero: not known.
 	ReplayedAt  time.Time `json:"replayed_at,omitzero"`
 	DiscardedAt time.Time `json:"discarded_at,omitzero"`
 

@@ -102,7 +102,7 @@ const defaultSegmentAge = 7 * 24 * time.Hour
 
 // findRewriteTime returns from when a write makes the brokers close every file with a deleted dead letter, or zero if the
 // writes of this purge do. A broker removes only closed files. It closes one for a record whose timestamp is segment.ms
-// after that of the file's first record, which can be any record up to the deleted one.
+// after the timestamp of the file's first record, which can be any record up to the deleted one.
 func (p *purger) findRewriteTime(segmentMs int64) time.Time {
 	var newestMs int64
 	for _, partition := range p.partitions {

@@ -29,7 +29,7 @@ func TestNextRunFinishesAKilledOne(t *testing.T) {
 		r.wantStates(map[string]int{stateOpen: 20})
 
 		o := r.options()
-		o.BatchRecords = 7 // its batches need not be those of the first run
+		o.BatchRecords = 7 // the first run had other batches
 		r.replay(o, 17)
 		r.wantEachOnce("orders", 20)
 		r.wantStates(map[string]int{stateReplayed: 20})

@@ -153,7 +153,7 @@ func TestNoteClosesOnlyTheLettersOfItsTopic(t *testing.T) {
 	put(t, r.client, r.note(0, letter.AcceptedLater), forged)
 	r.wantOpen(map[string]int64{"billing": 1})
 	if accepted := r.inspect("state=accepted"); len(accepted) != 1 || accepted[0].SourceOffset != 0 {
-		t.Errorf("got the accepted dead letters %+v, want that of offset 0", accepted)
+		t.Errorf("got the accepted dead letters %+v, want only offset 0", accepted)
 	}
 	if result := r.redrive(false); result.Redriven != 1 || result.Accepted != 1 || result.Read != 2 {
 		t.Errorf("got %+v, want 2 read, 1 replayed and 1 accepted", result)

@@ -57,7 +57,7 @@ func (r *virtualRig) newClient(more ...kgo.Opt) *kgo.Client {
 	return client
 }
 
-// putLetters writes the dead letters of some offsets. Those of a step of 3 share a partition.
+// putLetters writes the dead letters of some offsets. With a step of 3, they share a partition.
 func (r *virtualRig) putLetters(first, count, step int) {
 	var records []*kgo.Record
 	for i := range count {

@@ -182,7 +182,7 @@ func (s *Saver) wasRoundCutShort() bool {
 
 func elapsedInPeriod() time.Duration { return time.Duration(time.Now().UnixNano()) % period }
 
-// findUnsaved returns those of some partitions in which the group could skip records. The caller holds the lock, which
+// findUnsaved returns the given partitions in which the group could skip records. The caller holds the lock, which
 // is released meanwhile, because the responses to earlier fetches come first.
 func (s *Saver) findUnsaved(of []policy.PartitionID, f *Fetch, broker Broker) []policy.PartitionID {
 	unknown := slices.DeleteFunc(slices.Clone(of), func(p policy.PartitionID) bool {

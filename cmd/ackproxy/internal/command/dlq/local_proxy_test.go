@@ -73,7 +73,7 @@ state: {dir: %q}`, main, archive, t.TempDir())))
 	wantOutput(t, "", inspect+" --cluster archive", 0, "3 failed records")
 	wantOutput(t, "", inspect+" --policy own", 0, upstream, `no topic begins with "failed."`)
 
-	// The upstream is another cluster than that of the dead letters.
+	// The dead letters are not in the upstream cluster.
 	if _, body := p.Get("/dlq-clusters"); strings.Count(body, `"source":{"addresses":["`+upstream) != 3 {
 		t.Errorf("got %s, want the upstream as the source of each cluster", body)
 	}
