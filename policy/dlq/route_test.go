@@ -31,11 +31,12 @@ func TestRoute(t *testing.T) {
 		{"all", "dlq.all", "", "", "", errTargetIsSource.Error()},
 		{"g", long, "", "", "dlq." + long[:228] + "-4afa9422b9df9f21", ""},
 	} {
-		cluster, target, err := c.resolveDestination(&letter.Letter{
+		to, err := c.resolveDestination(&letter.Letter{
 			Group:     s.group,
 			Topic:     s.topic,
 			Principal: s.principal,
 		})
+		cluster, target := to.cluster, to.topic
 
 		switch {
 		case s.problem != "":

@@ -76,8 +76,8 @@ func (p *Policy) inspectTopicFor(d *policy.Delivery) {
 	if d.Client != nil {
 		deadLetter.Principal = d.Client.Principal.Name
 	}
-	if cluster, topic, err := p.config.resolveDestination(&deadLetter); err == nil {
-		p.topics[cluster].Inspect(topic)
+	if to, err := p.config.resolveDestination(&deadLetter); err == nil {
+		p.topics[to.cluster].Inspect(to.topic)
 	}
 }
 

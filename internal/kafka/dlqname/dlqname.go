@@ -38,6 +38,9 @@ func (s Scheme) UsualTopics(group, topic string) (names []string) {
 
 // Matches reports whether the policy may write dead letters to a topic. An application's topic can match too.
 func (s Scheme) Matches(topic string) bool {
+	if strings.HasPrefix(topic, ScheduledPrefix) {
+		return false
+	}
 	if s.Prefix != "" {
 		return strings.HasPrefix(topic, s.Prefix)
 	}

@@ -50,9 +50,10 @@ const (
 	uncertainLimit  = "delivery_limit"
 )
 
-// Version is the version of the headers. Version 1 is not written; a later one names itself in HeaderVersion.
+// Version is the latest version of the headers. Only dead letters in a scheduled topic have it, and name it in
+// HeaderVersion. Others have version 1.
 const (
-	Version       = 1
+	Version       = 2
 	HeaderVersion = "ackproxy.dlq.version"
 )
 
@@ -108,7 +109,7 @@ var ackproxyHeaderNames = func() map[string]bool {
 		HeaderID, HeaderReason, HeaderHops, HeaderTime, HeaderTopicID, HeaderTimestamp, HeaderTimestampType,
 		HeaderMember, HeaderClientID,
 		HeaderPrincipal, HeaderPayload, HeaderMissing, HeaderAPI, HeaderAuditRef, HeaderVersion, headerUncertain, headerCause,
-		headerFirstOffset,
+		headerFirstOffset, headerDue, headerRounds, headerJob, headerSourceTopic, headerNoRetry,
 		kipTopic, kipPartition, kipOffset, kipGroup, kipCount, kipMessage,
 		springTopic, springPartition, springOffset, springTimestamp, springTimestampType, springGroup, springMessage,
 		springException, springStackTrace,
@@ -248,6 +249,9 @@ func (l *Letter) addAckproxyHeaders(b *headerBuilder, hops int) {
 	b.addIfNotEmpty(headerCause, l.Cause)
 	if l.LimitUnknown {
 		b.addString(headerUncertain, uncertainLimit)
+	}
+	if l.Retry != nil {
+		l.Retry.addHeaders(b)
 	}
 }
 

@@ -71,6 +71,7 @@ type Letter struct {
 	LimitUnknown bool
 	// Cause is the audit log's reason for the end of a last delivery without an acknowledgement, such as lock_timeout.
 	Cause string
+	Retry *Retry // may be nil
 
 	Payload Payload
 	Missing string         // why the payload is Unavailable

@@ -35,6 +35,8 @@ type Info struct {
 
 	Member, ClientID, Principal, API, AuditRef string
 
+	Retry
+
 	Payload Payload
 	Missing string
 
@@ -56,6 +58,7 @@ func Read(headers []policy.RecordHeader) (info Info, isDeadLetter bool) {
 			info.parseProfileHeader(h.Key, h.Value)
 			info.parseAckproxyHeader(h.Key, h.Value)
 			info.parseClientHeader(h.Key, h.Value)
+			info.Retry.parseHeader(h.Key, h.Value)
 		}
 	}
 
@@ -101,7 +104,7 @@ func firstAddedHeaderIndex(headers []policy.RecordHeader) int {
 		switch h.Key {
 		case HeaderID:
 			if i == len(headers)-2 && headers[i+1].Key == HeaderHops {
-				return i
+				return includeRoundHeaders(headers, i)
 			}
 			sawID = true
 		case kipTopic, springTopic, retryTopic, connectTopic:

@@ -219,4 +219,5 @@ func (r *Record) Strip(reason string) {
 	}
 
 	r.Headers = ours
+	r.Unschedule(NoRetryWithoutPayload)
 }

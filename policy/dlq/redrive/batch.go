@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/dlq/internal/copies"
 	"github.com/ackproxy/ackproxy/policy/dlq/internal/produce"
 	"github.com/ackproxy/ackproxy/policy/dlq/internal/requestsize"
@@ -128,10 +129,17 @@ func (r *redriver) buildReplayRecord(t *targetTopic, dead *deadLetter) *kgo.Reco
 		Key:       dead.record.Key,
 		Value:     dead.record.Value,
 	}
-	for _, h := range letter.Redriven(dead.headers, &letter.Info{ID: r.catalog.deadLetterID(dead), Hops: dead.Hops}) {
+	for _, h := range r.headersOfCopy(dead) {
 		record.Headers = append(record.Headers, kgo.RecordHeader(h))
 	}
 	return record
+}
+
+func (r *redriver) headersOfCopy(dead *deadLetter) []policy.RecordHeader {
+	if r.sendsRounds {
+		return letter.Retried(dead.headers, &dead.Info)
+	}
+	return letter.Redriven(dead.headers, &letter.Info{ID: r.catalog.deadLetterID(dead), Hops: dead.Hops})
 }
 
 // countReplayed updates the result and the index after a copy has arrived, or would have.

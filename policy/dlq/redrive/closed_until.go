@@ -50,17 +50,21 @@ func (p *closedPrefixes) addNote(note *deadLetter) {
 	p.notes = append(p.notes, placedNote{
 		partition: note.record.Partition,
 		offset:    note.record.Offset,
-		entry: history.Entry{
-			Kind:      notedPrefix + note.noteKind(),
-			Topic:     strings.Clone(note.source.Topic),
-			TopicID:   note.source.TopicID,
-			Partition: note.Partition,
-			Offset:    note.Offset,
-			Target:    note.dlqTopic,
-			Group:     strings.Clone(note.Group),
-			Value:     note.Time.UnixMilli(),
-		},
+		entry:     note.notedEntry(),
 	})
+}
+
+func (dead *deadLetter) notedEntry() history.Entry {
+	return history.Entry{
+		Kind:      notedPrefix + dead.noteKind(),
+		Topic:     strings.Clone(dead.source.Topic),
+		TopicID:   dead.source.TopicID,
+		Partition: dead.Partition,
+		Offset:    dead.Offset,
+		Target:    dead.dlqTopic,
+		Group:     strings.Clone(dead.Group),
+		Value:     dead.Time.UnixMilli(),
+	}
 }
 
 // wantsClosedLetters reports whether the run may replay dead letters that are closed.
@@ -71,6 +75,7 @@ func (r *redriver) wantsClosedLetters() bool {
 
 // skipClosedPrefixes moves the spans to the marked offsets.
 func (r *redriver) skipClosedPrefixes(ctx context.Context, spans partitionSpans) error {
+	spans = spans.ofTopic(r.Topic) // a scheduler cuts its topic instead
 	if err := r.findMarks(ctx, spans.singleTopic()); err != nil {
 		return err
 	}
@@ -138,6 +143,7 @@ func (r *redriver) dropTruncatedMarks(ctx context.Context) {
 
 // markClosedPrefixes follows a run that has read all dead letters behind the marks.
 func (r *redriver) markClosedPrefixes(ctx context.Context, spans partitionSpans) error {
+	spans = spans.ofTopic(r.Topic)
 	places := map[int32]logPlace{}
 	for at, s := range spans {
 		places[at.partition] = r.closed.marks[at.partition]
@@ -147,7 +153,7 @@ func (r *redriver) markClosedPrefixes(ctx context.Context, spans partitionSpans)
 	}
 	for i := range r.letters {
 		l := &r.letters[i]
-		if l.place.offset >= places[l.partition].offset {
+		if l.isInScheduledTopic || l.place.offset >= places[l.partition].offset {
 			continue
 		}
 		if l.isUnreadable {

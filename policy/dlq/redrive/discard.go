@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/ackproxy/ackproxy/internal/kafka/dlqname"
 	"github.com/ackproxy/ackproxy/internal/kafka/kafkaread"
 	"github.com/ackproxy/ackproxy/internal/util/english"
 	"github.com/ackproxy/ackproxy/internal/util/username"
@@ -68,6 +69,7 @@ func Discard(ctx context.Context, o DiscardOptions) (DiscardResult, error) {
 		return DiscardResult{Topic: o.Topic, DryRun: o.DryRun}, err
 	}
 
+	o.Topic, _ = dlqname.CutScheduled(o.Topic)
 	d := discarder{DiscardOptions: o, now: time.Now(), result: DiscardResult{Topic: o.Topic, DryRun: o.DryRun}}
 	err := d.discardAll(ctx)
 	if d.unjudged > 0 {
@@ -114,7 +116,10 @@ func (d *discarder) discardAll(ctx context.Context) (err error) {
 	}
 	defer closeAfterInterrupt(ctx, d.client.Close)()
 
-	deadLetters, err := listSpans(ctx, d.client, d.Topic)
+	if d.catalog, err = newCatalog(ctx, d.client, d.ConfiguredLimit); err != nil {
+		return err
+	}
+	deadLetters, err := d.catalog.listLetterSpans(ctx, d.client, d.Topic)
 	if err != nil {
 		return err
 	}
@@ -168,12 +173,7 @@ func (d *discarder) findLateDiscards(ctx context.Context) error {
 	return nil
 }
 
-func (d *discarder) readHistory(ctx context.Context, deadLetters partitionSpans) (err error) {
-	d.catalog, err = newCatalog(ctx, d.client, d.ConfiguredLimit)
-	if err != nil {
-		return err
-	}
-
+func (d *discarder) readHistory(ctx context.Context, deadLetters partitionSpans) error {
 	createFor := d.Topic
 	if d.DryRun {
 		createFor = ""
@@ -223,7 +223,7 @@ func (d *discarder) addRecord(rec *kgo.Record) error {
 
 func (d *discarder) discardMatchingLetters(ctx context.Context) error {
 	if d.Filter.NeedsHistory() {
-		if _, err := d.catalog.limits.readFromBrokers(ctx, d.client.Client); err != nil {
+		if err := d.catalog.completeStates(ctx, d.client); err != nil {
 			return err
 		}
 	}

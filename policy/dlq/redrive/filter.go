@@ -91,6 +91,7 @@ func ParseFilter(conditions []string) (Filter, error) {
 	if errs != nil {
 		return f, errors.Join(errs...)
 	}
+	f.joinPlaceTerms()
 	return f, f.checkSatisfiable()
 }
 

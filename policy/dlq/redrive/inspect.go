@@ -62,6 +62,13 @@ type Row struct {
 	// Unconfirmed counts the records whose dead letters would be open, but that may have been delivered again.
 	Unconfirmed int `json:"unconfirmed"`
 
+	// Scheduled counts the records that wait for a round, and NextDue is the first of their due times.
+	Scheduled int       `json:"scheduled,omitempty"`
+	NextDue   time.Time `json:"next_due,omitzero"`
+	// NoRetry and AwaitsGroup are as in Letter. MaxRounds is the most rounds that a job has had.
+	NoRetry     string `json:"no_retry,omitempty"`
+	AwaitsGroup bool   `json:"awaits_group,omitempty"`
+	MaxRounds   int    `json:"max_rounds,omitempty"`
 	// Open counts the records with an open dead letter, or is -1 if that is not known. A record of a group counts once,
 	// in the row of its first open dead letter. The commands print it only if it is known.
 	Open       int       `json:"-"`
@@ -112,7 +119,7 @@ type Letter struct {
 	// Uncertain says that the group's delivery limit was not known, so that the record may have been delivered again.
 	Uncertain bool `json:"uncertain"`
 
-	// State is open, unconfirmed, replayed, discarded or accepted. It is empty if the history was not read.
+	// State is open, unconfirmed, scheduled, replayed, discarded or accepted. It is empty if the history was not read.
 	State string `json:"state,omitempty"`
 	// BeforeOldPosition says that a redrive without the history has read the record's dead letter.
 	BeforeOldPosition bool `json:"no_history,omitempty"`
@@ -126,9 +133,23 @@ type Letter struct {
 	ReplayedAt  time.Time `json:"replayed_at,omitzero"`
 	DiscardedAt time.Time `json:"discarded_at,omitzero"`
 
-	source       history.Entry
-	writtenAt    time.Time
-	isLimitKnown bool // the reader knows the group's delivery limit; set only if the dead letter is uncertain
+	// Due is the time of the round that the record waits for, or has waited for. Rounds is how many its job had before.
+	Due    time.Time `json:"due,omitzero"`
+	Rounds int       `json:"rounds,omitempty"`
+	// Job is the job's first record, as TOPIC/PARTITION/OFFSET. It is empty before the first round.
+	Job string `json:"job,omitempty"`
+	// JobTopic is Topic, or the source topic of that retry topic.
+	JobTopic string `json:"-"`
+	// NoRetry says why an open dead letter gets no round although the configuration has retries.
+	NoRetry string `json:"no_retry,omitempty"`
+	// AwaitsGroup says that it is overdue because its group is stopped, paused or behind. It needs no redrive.
+	AwaitsGroup bool `json:"awaits_group,omitempty"`
+
+	source        history.Entry
+	openSince     time.Time
+	noRetryHeader string
+	writtenAt     time.Time
+	isLimitKnown  bool // the reader knows the group's delivery limit; set only if the dead letter is uncertain
 }
 
 // Inspect reads a record from a dead-letter topic. chosen reports whether the filter selects it. Records that are not

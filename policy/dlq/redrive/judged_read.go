@@ -55,11 +55,11 @@ func (i *Inspector) Read(
 	r := judgedRead{Inspector: i, ReadOptions: o, each: each, now: time.Now(), overflow: map[topicPartition]*span{}}
 	r.onLetter, r.onState = o.Filter.splitByState()
 
-	readErr := readTopics(ctx, client, o.Topics, r.add, o.Progress)
+	readErr := readTopics(ctx, client, i.catalog.withScheduledTopics(o.Topics), r.add, o.Progress)
 	if ctx.Err() != nil {
 		return readErr
 	}
-	if _, err := i.catalog.limits.readFromBrokers(ctx, client.Client); err != nil {
+	if err := i.catalog.completeStates(ctx, client); err != nil {
 		return errors.Join(readErr, err)
 	}
 

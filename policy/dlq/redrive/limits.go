@@ -60,6 +60,14 @@ type failedDelivery struct {
 
 const certainCount = math.MaxInt16
 
+// failedCount returns failedDelivery.count.
+func (dead *deadLetter) failedCount() int16 {
+	if dead.LimitUnknown {
+		return dead.DeliveryCount
+	}
+	return certainCount
+}
+
 func newDeliveryLimits(configured ConfiguredLimit) deliveryLimits {
 	return deliveryLimits{
 		configured:   configured,
@@ -110,10 +118,7 @@ func (l *deliveryLimits) addFailure(dead *deadLetter) {
 
 // lastFailure returns the highest delivery among a dead letter and the known ones of its record.
 func (l *deliveryLimits) lastFailure(dead *deadLetter) failedDelivery {
-	last := failedDelivery{atMs: dead.Time.UnixMilli(), count: certainCount}
-	if dead.LimitUnknown {
-		last.count = dead.DeliveryCount
-	}
+	last := failedDelivery{atMs: dead.Time.UnixMilli(), count: dead.failedCount()}
 	if other := l.lastFailures[dead.recordHash()]; other.count > last.count {
 		return other
 	}

@@ -7,13 +7,13 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/ackproxy/ackproxy/internal/kafka/dlqname"
 	"github.com/ackproxy/ackproxy/internal/kafka/kafkaread"
 	"github.com/ackproxy/ackproxy/policy/dlq/internal/history"
 )
@@ -48,6 +48,7 @@ type OpenCounter struct {
 
 	oldPositionsAt time.Time // when their groups were last read
 	isHiddenSince  time.Time // when isHidden was last emptied
+	firstReplays   int       // in the catalog, after the history was read from its start
 	lettersRead    int       // by the current Count
 	hasNewEvidence bool      // a record since the last count may change the state of earlier dead letters
 }
@@ -72,6 +73,11 @@ type OpenCount struct {
 	// Unconfirmed counts the records that are not in Open, because they may have been delivered again.
 	Unconfirmed       int64     `json:"unconfirmed"`
 	OldestUnconfirmed time.Time `json:"oldest_unconfirmed,omitzero"`
+	// Scheduled counts the records that are not in Open, because they wait for a round.
+	Scheduled int64     `json:"scheduled,omitempty"`
+	NextDue   time.Time `json:"next_due,omitzero"`
+	// AwaitingGroup is the part of Open that is overdue, because the group is stopped, paused or behind.
+	AwaitingGroup int64 `json:"awaiting_group,omitempty"`
 }
 
 // OpenCounts is the result of a count.
@@ -108,14 +114,18 @@ func (c *OpenCounter) Count(ctx context.Context, expected []string) (OpenCounts,
 		return OpenCounts{}, err
 	}
 	topics := found.all
-	result.Topics = found.names
+	result.Topics = slices.DeleteFunc(slices.Clone(found.names), isScheduledTopic)
 	result.Denied = found.hidden
 
 	// The expected topics come first, so that other teams' dead letters do not use up MaxLetters.
+	isExpectedTopic := func(name string) bool {
+		dlqTopic, _ := dlqname.CutScheduled(name)
+		return slices.Contains(expected, dlqTopic) || slices.Contains(expected, name)
+	}
 	c.lettersRead = 0
 	for _, isExpected := range []bool{true, false} {
 		for name, ends := range found.unread {
-			if slices.Contains(expected, name) != isExpected || result.IsCut {
+			if isExpectedTopic(name) != isExpected || result.IsCut {
 				continue
 			}
 
@@ -145,7 +155,7 @@ func (c *OpenCounter) Count(ctx context.Context, expected []string) (OpenCounts,
 	// A user who reads the expected topics is not meant to read other teams' topics.
 	isRead := func(name string) bool { return topics.Has(name) && !slices.Contains(result.Denied, name) }
 	if slices.ContainsFunc(expected, isRead) {
-		result.Denied = slices.DeleteFunc(result.Denied, func(name string) bool { return !slices.Contains(expected, name) })
+		result.Denied = slices.DeleteFunc(result.Denied, func(name string) bool { return !isExpectedTopic(name) })
 	}
 
 	hasChanged := false
@@ -162,6 +172,7 @@ func (c *OpenCounter) Count(ctx context.Context, expected []string) (OpenCounts,
 	}
 
 	result.Counts = c.sumCounts()
+	c.forgetOldRounds()
 	return result, nil
 }
 
@@ -191,7 +202,8 @@ func (c *OpenCounter) findTopics(
 	onProgress()
 
 	found.names = slices.DeleteFunc(found.all.Names(), func(name string) bool {
-		return name == history.Topic || !c.IsDLQTopic(name)
+		dlqTopic, _ := dlqname.CutScheduled(name)
+		return name == history.Topic || !c.IsDLQTopic(dlqTopic)
 	})
 	if found.unread, err = c.followTopics(ctx, found.all, found.names); err != nil {
 		return foundTopics{}, err
@@ -216,6 +228,19 @@ func (r *OpenCounts) addReadError(topic string, err error) error {
 		return fmt.Errorf("read %s: %w", topic, err)
 	}
 	return nil
+}
+
+// forgetOldRounds begins anew once the replays in memory have doubled, because rounds add to them for ever, while their
+// scheduler deletes them from the history.
+func (c *OpenCounter) forgetOldRounds() {
+	const minReplays = 100_000
+	replays := len(c.catalog.replays.index.states)
+	c.firstReplays = cmp.Or(c.firstReplays, replays)
+	if replays > 2*c.firstReplays+minReplays && c.history != nil {
+		c.catalog.trackReplays()
+		c.history = nil
+		c.firstReplays = 0
+	}
 }
 
 func (c *OpenCounter) connect() (err error) {
@@ -390,7 +415,7 @@ func (c *OpenCounter) addLetter(record *kgo.Record, followed *followedPartition)
 	}
 
 	source := &dead.source
-	if c.catalog.keepSourceTopic(strings.Clone(source.Topic), source.TopicID) {
+	if c.catalog.keepTopicsOf(dead) {
 		c.history = nil // its entries about this topic were passed over
 	}
 
@@ -440,7 +465,12 @@ func (c *OpenCounter) readNewHistory(ctx context.Context, topicID kadm.TopicID, 
 		onProgress()
 		if entry.Kind == history.Position || (entry.Kind != history.Copies && c.catalog.keeps(entry)) {
 			entry.User = ""
-			entry.Note = ""
+			if entry.Kind == history.Discarded {
+				entry.Note = ""
+			}
+			if entry.Kind == history.Replayed { // or each round would take memory for its time
+				entry.Value = 0
+			}
 			c.catalog.addHistoryEntry(entry)
 			hasNewEntries = true
 		}
@@ -451,11 +481,11 @@ func (c *OpenCounter) sumCounts() []OpenCount {
 	isDeleted := func(l *openLetter) bool { return l.placeOffset < c.starts[l.place] }
 	sums := map[OpenCount]OpenCount{}
 	for at, letters := range c.open {
-		if letters.hasChanged {
+		if letters.hasChanged || letters.hasBecomeOverdue() {
 			letters.recount(c.catalog, isDeleted)
 		}
 
-		key := OpenCount{Group: at.group, Topic: at.topic}
+		key := OpenCount{Group: at.group, Topic: c.catalog.schedule.sourceTopicOf(at.group, at.topic)}
 		sum := cmp.Or(sums[key], key)
 		if letters.open.records > 0 {
 			sum.Open += letters.open.records
@@ -465,6 +495,11 @@ func (c *OpenCounter) sumCounts() []OpenCount {
 			sum.Unconfirmed += letters.unconfirmed.records
 			sum.OldestUnconfirmed = earlier(sum.OldestUnconfirmed, letters.unconfirmed.oldest.UTC())
 		}
+		if letters.scheduled.records > 0 {
+			sum.Scheduled += letters.scheduled.records
+			sum.NextDue = earlier(sum.NextDue, letters.scheduled.oldest)
+		}
+		sum.AwaitingGroup += letters.awaitingGroup
 		sums[key] = sum
 	}
 

@@ -21,6 +21,8 @@ type openLetters struct {
 	letters           []openLetter
 	hasChanged        bool // since the latest count
 	open, unconfirmed recordCount
+	scheduled         recordCount // its oldest is the next due time
+	awaitingGroup     int64
 }
 
 type recordCount struct {
@@ -30,13 +32,24 @@ type recordCount struct {
 
 type openLetter struct {
 	failure
-	place       int32 // number of its followedPartition
-	placeOffset int64
+	place              int32 // number of its followedPartition
+	isInScheduledTopic bool
+	placeOffset        int64
 }
 
 func (o *openLetters) add(dead *deadLetter, place int32) {
 	o.hasChanged = true
-	o.letters = append(o.letters, openLetter{failure: dead.failure(), place: place, placeOffset: dead.record.Offset})
+	o.letters = append(o.letters, openLetter{
+		failure:            dead.failure(),
+		place:              place,
+		isInScheduledTopic: dead.isInScheduledTopic,
+		placeOffset:        dead.record.Offset,
+	})
+}
+
+// hasBecomeOverdue reports whether time alone has opened a dead letter since the latest count.
+func (o *openLetters) hasBecomeOverdue() bool {
+	return o.scheduled.records > 0 && time.Since(o.scheduled.oldest) > maxOverdue
 }
 
 // recount drops the dead letters that are deleted or closed, and counts the records of the others.
@@ -46,22 +59,19 @@ func (o *openLetters) recount(c *catalog, isDeleted func(*openLetter) bool) {
 	*o = openLetters{letters: letters[:0]}
 
 	counted := newRecordIndex()
-	var unconfirmed []deadLetter // at one offset
+	var atOffset []deadLetter
 	for n, l := range letters {
-		if dead := c.judge(l.failure); !isDeleted(&l) && !dead.isClosed() {
+		switch dead := c.judge(l.failure); {
+		case !isDeleted(&l) && !dead.isClosed():
 			o.letters = append(o.letters, l)
-			if dead.state() == stateUnconfirmed {
-				unconfirmed = append(unconfirmed, dead)
-			} else {
-				o.open.add(&dead, counted)
-			}
+			atOffset = append(atOffset, dead)
+		case dead.isClosed() && l.isInScheduledTopic:
+			c.schedule.forget(&dead)
 		}
 
 		if n == len(letters)-1 || letters[n+1].offset != l.offset {
-			for i := range unconfirmed { // last, because a record with an open dead letter is open
-				o.unconfirmed.add(&unconfirmed[i], counted)
-			}
-			unconfirmed = unconfirmed[:0]
+			o.countRecords(atOffset, counted)
+			atOffset = atOffset[:0]
 			clear(counted.states)
 		}
 	}
@@ -71,14 +81,38 @@ func (o *openLetters) recount(c *catalog, isDeleted func(*openLetter) bool) {
 	}
 }
 
-func (c *recordCount) add(dead *deadLetter, counted *recordIndex) {
-	_, isNew := counted.add(&dead.source)
-	if isNew {
-		c.records++
+// countRecords counts each record by its most urgent dead letter.
+func (o *openLetters) countRecords(letters []deadLetter, counted *recordIndex) {
+	for _, state := range []string{stateOpen, stateScheduled, stateUnconfirmed} {
+		for i := range letters {
+			if dead := &letters[i]; dead.state() == state {
+				_, isNew := counted.add(&dead.source)
+				o.countLetter(dead, isNew)
+			}
+		}
 	}
-	if isNew || dead.state() == stateOpen {
-		c.oldest = earlier(c.oldest, dead.Time)
+}
+
+func (o *openLetters) countLetter(dead *deadLetter, isNewRecord bool) {
+	switch state := dead.state(); {
+	case state == stateOpen && !isNewRecord:
+		o.open.oldest = earlier(o.open.oldest, dead.openSince())
+	case !isNewRecord:
+	case state == stateScheduled:
+		o.scheduled.add(dead.round.due())
+	case state == stateUnconfirmed:
+		o.unconfirmed.add(dead.Time)
+	case dead.obstacle.awaitsGroup:
+		o.open.add(dead.openSince())
+		o.awaitingGroup++
+	default:
+		o.open.add(dead.openSince())
 	}
+}
+
+func (c *recordCount) add(at time.Time) {
+	c.records++
+	c.oldest = earlier(c.oldest, at)
 }
 
 // earlier takes a zero a for no time.

@@ -67,7 +67,7 @@ func (r *redriver) findRoom(ctx context.Context, target *targetTopic) (room int,
 
 // startPacers looks at the share groups that receive a batch, and reports whether a new one can set the pace.
 func (r *redriver) startPacers(ctx context.Context, target *targetTopic, batch []*candidate) (hasStarted bool, err error) {
-	if r.Rate > 0 {
+	if r.Rate > 0 || r.sendsRounds {
 		return false, nil
 	}
 

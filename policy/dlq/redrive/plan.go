@@ -67,9 +67,12 @@ func (r *redriver) loadCatalog(ctx context.Context, deadLetters partitionSpans) 
 	if r.catalog != nil {
 		return nil
 	}
-	if r.catalog, err = newCatalog(ctx, r.client, r.ConfiguredLimit); err != nil {
+	if err := r.listTopics(ctx); err != nil {
 		return err
 	}
+	r.catalog = r.topics
+	r.topics = nil
+	r.catalog.findRoute = r.FindRoute
 	if err := r.openHistory(ctx); err != nil {
 		return err
 	}
@@ -77,7 +80,7 @@ func (r *redriver) loadCatalog(ctx context.Context, deadLetters partitionSpans) 
 	r.catalog.exclusions = newExclusions(r.Filter)
 
 	if deadLetters == nil && r.Topic != "" {
-		if deadLetters, err = listSpans(ctx, r.client, r.Topic); err != nil {
+		if deadLetters, err = r.listLetterSpans(ctx); err != nil {
 			return err
 		}
 	}
@@ -98,6 +101,21 @@ func (r *redriver) loadCatalog(ctx context.Context, deadLetters partitionSpans) 
 		return err
 	}
 	return r.saveHistoryEntries(ctx, unsaved)
+}
+
+// listTopics begins a catalog, unless the run has one.
+func (r *redriver) listTopics(ctx context.Context) (err error) {
+	if r.catalog == nil && r.topics == nil {
+		r.topics, err = newCatalog(ctx, r.client, r.ConfiguredLimit)
+	}
+	return err
+}
+
+func (r *redriver) listLetterSpans(ctx context.Context) (partitionSpans, error) {
+	if err := r.listTopics(ctx); err != nil {
+		return nil, err
+	}
+	return cmp.Or(r.catalog, r.topics).listLetterSpans(ctx, r.client, r.Topic)
 }
 
 // openHistory does so once in a run.

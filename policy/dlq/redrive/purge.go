@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/ackproxy/ackproxy/internal/kafka/dlqname"
 	"github.com/ackproxy/ackproxy/internal/kafka/kafkaread"
 )
 
@@ -84,6 +85,7 @@ type PurgeResult struct {
 type PurgeKept struct {
 	Open        int64 `json:"open"`
 	Unconfirmed int64 `json:"unconfirmed"`
+	Scheduled   int64 `json:"scheduled,omitempty"`
 	Filtered    int64 `json:"filtered"` // closed, but the filter does not select them
 	// OnlyPayload counts the closed dead letters with the best copy of a record that is not closed for another group.
 	OnlyPayload int64 `json:"only_payload"`
@@ -100,6 +102,7 @@ func Purge(ctx context.Context, o PurgeOptions) (PurgeResult, error) {
 		o.Warn = func(string) {}
 	}
 
+	o.Topic, _ = dlqname.CutScheduled(o.Topic)
 	p := purger{PurgeOptions: o, now: time.Now(), result: PurgeResult{Topic: o.Topic, DryRun: o.DryRun}}
 	client, err := kafkaread.NewClient(o.Client, moverOptions()...)
 	if err != nil {
@@ -119,13 +122,12 @@ type purger struct {
 	now     time.Time
 	result  PurgeResult
 	client  *kafkaread.Client
-	topic   *kafkaread.Topic
-	configs map[string]string // the topic's settings; empty if the user may not read them
+	topics  []purgeTopic // the dead-letter topic, and its scheduled topic if it has one
 	catalog *catalog
 
 	onLetter, onState Filter
 	siblings          siblingMatches
-	partitions        []*purgePartition // by number
+	partitions        []*purgePartition // of all topics
 	// later has the dead letters behind the cuts. They stay where they are, but may depend on earlier records.
 	later []purgeRecord
 
@@ -133,7 +135,7 @@ type purger struct {
 }
 
 func (p *purger) purge(ctx context.Context) error {
-	if err := p.checkTopic(ctx); err != nil {
+	if err := p.checkTopics(ctx); err != nil {
 		return err
 	}
 	if err := p.readTopic(ctx); err != nil {

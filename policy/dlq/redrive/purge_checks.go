@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/ackproxy/ackproxy/internal/kafka/dlqname"
 	"github.com/ackproxy/ackproxy/internal/kafka/kafkaclient"
 	"github.com/ackproxy/ackproxy/internal/kafka/kafkaread"
 	"github.com/ackproxy/ackproxy/internal/util/english"
@@ -52,14 +53,24 @@ func (e *PurgeRefusedError) Error() string {
 	return strings.Join(lines, "\n  ")
 }
 
+func (p *purger) checkTopics(ctx context.Context) (err error) {
+	if err := p.checkTopic(ctx, p.Topic); err != nil {
+		return err
+	}
+	if p.catalog, err = newCatalog(ctx, p.client, p.ConfiguredLimit); err != nil || !p.catalog.hasScheduledTopic(p.Topic) {
+		return err
+	}
+	return p.checkTopic(ctx, dlqname.Scheduled(p.Topic))
+}
+
 // checkTopic makes sure that the brokers will allow the cut. Otherwise each attempt would only double the kept records.
-func (p *purger) checkTopic(ctx context.Context) error {
-	name := english.Named("topic", p.Topic)
+func (p *purger) checkTopic(ctx context.Context, topicName string) error {
+	name := english.Named("topic", topicName)
 	var metadata *kmsg.MetadataResponseTopic
-	_, err := p.client.Describe(ctx, p.Topic) // unlike Retry, it does not wait for a missing topic
+	_, err := p.client.Describe(ctx, topicName) // unlike Retry, it does not wait for a missing topic
 	if err == nil {
 		err = p.client.Retry(ctx, func() (err error) {
-			metadata, err = kafkaclient.Topic(ctx, p.client, p.Topic)
+			metadata, err = kafkaclient.Topic(ctx, p.client, topicName)
 			return err
 		})
 	}
@@ -84,18 +95,19 @@ func (p *purger) checkTopic(ctx context.Context) error {
 		p.Warn(err.Error())
 	}
 
-	p.topic = kafkaread.TopicFromMetadata(p.Topic, metadata)
-	p.configs, err = kafkaclient.Configs(ctx, p.client, kmsg.ConfigResourceTypeTopic, p.Topic)
+	topic := purgeTopic{Topic: kafkaread.TopicFromMetadata(topicName, metadata)}
+	topic.configs, err = kafkaclient.Configs(ctx, p.client, kmsg.ConfigResourceTypeTopic, topicName)
 	switch {
 	case errors.Is(err, kerr.TopicAuthorizationFailed):
 		return fmt.Errorf("%w, and DescribeConfigs to check that it is not compacted, which this user lacks on %s",
 			ErrPurgeDenied, name)
 	case err != nil:
 		return fmt.Errorf("%s: %w", name, err)
-	case strings.Contains(p.configs["cleanup.policy"], "compact"):
+	case strings.Contains(topic.configs["cleanup.policy"], "compact"):
 		return fmt.Errorf("%s is compacted, so a moved dead letter would replace newer ones with its key "+
 			"(set cleanup.policy=delete)", name)
 	}
+	p.topics = append(p.topics, topic)
 	return nil
 }
 
@@ -124,7 +136,7 @@ func (p *purger) checkConsent(ctx context.Context) (err error) {
 // findReaders returns the groups that read the topic, except those that the user has named.
 func (p *purger) findReaders(ctx context.Context) ([]string, error) {
 	listed, listErr := kadm.NewClient(p.client.Client).ListGroups(ctx)
-	usage, err := readGroupUsage(ctx, p.client, listed, map[string]int32{p.Topic: int32(len(p.partitions))})
+	usage, err := readGroupUsage(ctx, p.client, listed, map[string]int32{p.Topic: int32(len(p.topics[0].Leaders))})
 	if err = errors.Join(listErr, err); isOutage(err) || ctx.Err() != nil {
 		return nil, fmt.Errorf("find the groups that read %s: %w", english.Named("topic", p.Topic), cmp.Or(ctx.Err(), err))
 	}

@@ -64,7 +64,7 @@ func (p *purger) moveKeptRecords(ctx context.Context) error {
 				continue
 			}
 			if err := step(ctx, partition); err != nil {
-				return fmt.Errorf("%s/%d: %w", p.Topic, partition.number, err)
+				return fmt.Errorf("%s/%d: %w", partition.topic.Name, partition.number, err)
 			}
 		}
 	}
@@ -81,8 +81,8 @@ func (p *purger) writePlaceholder(ctx context.Context, partition *purgePartition
 		Payload: letter.Unavailable,
 		Time:    time.Now(),
 	}
-	rec := &kgo.Record{Topic: p.Topic, Partition: partition.number, Headers: toKgoHeaders(note.Headers(letter.KIP1191))}
-	if err := p.produce(ctx, []*kgo.Record{rec}); err != nil {
+	rec := &kgo.Record{Topic: partition.topic.Name, Partition: partition.number, Headers: toKgoHeaders(note.Headers(letter.KIP1191))}
+	if err := p.produce(ctx, partition.topic, []*kgo.Record{rec}); err != nil {
 		return err
 	}
 
@@ -121,7 +121,7 @@ func (p *purger) moveRecords(ctx context.Context, partition *purgePartition, isW
 		}
 	}
 
-	cursor := newReadCommittedCursor(p.client, p.topic, partition.number, partition.start, partition.end)
+	cursor := newReadCommittedCursor(p.client, partition.topic.Topic, partition.number, partition.start, partition.end)
 	for _, offset := range offsets {
 		if offset < cursor.Next {
 			continue
@@ -141,7 +141,7 @@ func (p *purger) moveRecords(ctx context.Context, partition *purgePartition, isW
 				}
 			}
 		}
-		if err := p.produce(ctx, moved); err != nil {
+		if err := p.produce(ctx, partition.topic, moved); err != nil {
 			return err
 		}
 	}
@@ -157,7 +157,7 @@ func (p *purger) appendCopyIfKept(batch []*kgo.Record, record *purgeRecord, rec 
 		return batch, nil
 	}
 
-	moved := &kgo.Record{Topic: p.Topic, Partition: rec.Partition, Key: rec.Key, Value: rec.Value, Headers: rec.Headers}
+	moved := &kgo.Record{Topic: rec.Topic, Partition: rec.Partition, Key: rec.Key, Value: rec.Value, Headers: rec.Headers}
 	if dead != nil {
 		moved.Headers = headersAfterMove(rec, dead)
 	}
@@ -173,7 +173,7 @@ func (p *purger) checkRecordsWereCut(ctx context.Context, partition *purgePartit
 	if len(missing) == 0 {
 		return nil
 	}
-	starts, err := p.listOffsets(ctx, kafkaread.Start)
+	starts, err := p.listOffsets(ctx, partition.topic, kafkaread.Start)
 	if err != nil {
 		return err
 	}
@@ -187,9 +187,9 @@ func (p *purger) checkRecordsWereCut(ctx context.Context, partition *purgePartit
 }
 
 // produce writes one batch after the other, because the client's own limit is far above the topic's.
-func (p *purger) produce(ctx context.Context, records []*kgo.Record) error {
+func (p *purger) produce(ctx context.Context, topic purgeTopic, records []*kgo.Record) error {
 	batchBytes := copies.MaxSharedBatchBytes
-	if limit, isKnown := topicBatchLimit(p.configs); isKnown {
+	if limit, isKnown := topicBatchLimit(topic.configs); isKnown {
 		batchBytes = min(batchBytes, limit)
 	}
 
@@ -212,30 +212,36 @@ func (p *purger) cutPartitions(ctx context.Context) error {
 		if !partition.isPurged {
 			continue
 		}
-		if err := p.client.Retry(ctx, func() error { return p.cutPartition(ctx, partition) }); err != nil {
-			return fmt.Errorf("delete the records before %s/%d/%d: %w", p.Topic, partition.number, partition.cutAt, err)
+		if err := cutPartition(ctx, p.client, partition.topic.Topic, partition.number, partition.cutAt); err != nil {
+			return err
 		}
 	}
 	return nil
 }
 
-func (p *purger) cutPartition(ctx context.Context, partition *purgePartition) error {
-	// The request names its topic without an id, so it would also cut a new topic of that name.
-	if err := p.client.Refresh(ctx, p.topic); err != nil {
-		return err
-	}
-
+// cutPartition deletes the records before an offset.
+func cutPartition(ctx context.Context, client *kafkaread.Client, topic *kafkaread.Topic, partition int32, offset int64) error {
 	var offsets kadm.Offsets
-	offsets.AddOffset(p.Topic, partition.number, partition.cutAt, -1)
-	responses, err := kadm.NewClient(p.client.Client).DeleteRecords(ctx, offsets)
-	if err == nil {
-		err = responses.Error()
-	}
+	offsets.AddOffset(topic.Name, partition, offset, -1)
 
+	err := client.Retry(ctx, func() error {
+		// The request names its topic without an id, so it would also cut a new topic of that name.
+		if err := client.Refresh(ctx, topic); err != nil {
+			return err
+		}
+		responses, err := kadm.NewClient(client.Client).DeleteRecords(ctx, offsets)
+		if err != nil {
+			return err
+		}
+		return responses.Error()
+	})
 	if errors.Is(err, kerr.OffsetOutOfRange) {
-		if starts, _ := p.listOffsets(ctx, kafkaread.Start); starts != nil && starts[partition.number] >= partition.cutAt {
-			return nil // another purge has cut further
+		if starts, _ := client.Offsets(ctx, topic, kafkaread.Start); starts != nil && starts[partition] >= offset {
+			return nil // somebody else has cut further
 		}
 	}
-	return err
+	if err != nil {
+		return fmt.Errorf("delete the records before %s/%d/%d: %w", topic.Name, partition, offset, err)
+	}
+	return nil
 }

@@ -205,7 +205,7 @@ func findHigherCount(
 // because a purge can be killed between two cuts.
 func (p *purger) keepNotes() {
 	type noteUse struct {
-		partition int32
+		partition *purgePartition
 		isSpread  bool // the record has notes in several partitions
 	}
 	hashOf := func(record *purgeRecord) uint64 { return new(p.catalog.judge(record.failure)).recordHash() }
@@ -214,8 +214,8 @@ func (p *purger) keepNotes() {
 	for partition, record := range p.allRecords() {
 		if record.kind == kindNote {
 			use, isKnown := uses[hashOf(record)]
-			isSpread := use.isSpread || (isKnown && use.partition != partition.number)
-			uses[hashOf(record)] = noteUse{partition: partition.number, isSpread: isSpread}
+			isSpread := use.isSpread || (isKnown && use.partition != partition)
+			uses[hashOf(record)] = noteUse{partition: partition, isSpread: isSpread}
 		}
 	}
 	if len(uses) == 0 {
@@ -228,7 +228,7 @@ func (p *purger) keepNotes() {
 			continue
 		}
 		hash := hashOf(record)
-		if use, hasNote := uses[hash]; hasNote && (record.outcome.isKept() || use.isSpread || use.partition != partition.number) {
+		if use, hasNote := uses[hash]; hasNote && (record.outcome.isKept() || use.isSpread || use.partition != partition) {
 			isNeeded[hash] = true
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"hash/maphash"
 	"iter"
+	"maps"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -15,14 +16,24 @@ import (
 
 // This file reads a topic for a purge. It keeps a few numbers of each record, and nothing of a payload.
 
+type purgeTopic struct {
+	*kafkaread.Topic
+	configs map[string]string
+}
+
 // purgePartition is what a purge has read of a partition.
 type purgePartition struct {
+	topic      purgeTopic
 	number     int32
 	start, end int64 // the offsets of records
 	laterEnd   int64 // the first offset that readLaterLetters has not read
 	records    []purgeRecord
 	isPurged   bool  // the plan changes the partition
 	cutAt      int64 // its new start; set by moveKeptRecords
+}
+
+func (partition *purgePartition) key() topicPartition {
+	return topicPartition{topic: partition.topic.Name, partition: partition.number}
 }
 
 type recordKind uint8
@@ -64,33 +75,31 @@ func (p *purger) allRecords() iter.Seq2[*purgePartition, *purgeRecord] {
 }
 
 func (p *purger) readTopic(ctx context.Context) error {
-	// first, so that a transaction that begins in between does not look like one that hides records
-	ends, err := p.listOffsets(ctx, kafkaread.End)
-	if err != nil {
-		return err
-	}
-	spans, err := listSpansOfTopic(ctx, p.client, p.topic)
-	if err != nil {
-		return err
+	spans := partitionSpans{}
+	for _, topic := range p.topics {
+		topicSpans, err := p.addPartitions(ctx, topic)
+		if err != nil {
+			return err
+		}
+		maps.Copy(spans, topicSpans)
 	}
 	if err := p.readHistory(ctx, spans); err != nil {
 		return err
 	}
 
-	for _, tp := range spans.sortedPartitions() {
-		s := spans[tp]
-		p.partitions = append(p.partitions, &purgePartition{number: tp.partition, start: s.start, end: s.end, laterEnd: s.end})
-		p.behindTransaction += max(ends[tp.partition]-s.end, 0)
+	partitions := map[topicPartition]*purgePartition{}
+	for _, partition := range p.partitions {
+		partitions[partition.key()] = partition
 	}
 
 	p.onLetter, p.onState = p.Filter.splitByState()
 	p.siblings.hasMatched = map[uint64]bool{}
-	err = spans.forEachRemainingRecord(ctx, p.client, func(rec *kgo.Record) error {
+	err := spans.forEachRemainingRecord(ctx, p.client, func(rec *kgo.Record) error {
 		record, dead := p.describeRecord(rec)
 		if record.kind != kindOther {
 			p.catalog.learn(dead)
 		}
-		partition := p.partitions[rec.Partition]
+		partition := partitions[topicPartition{topic: rec.Topic, partition: rec.Partition}]
 		partition.records = append(partition.records, record)
 		if record.kind == kindLetter {
 			p.addToSiblings(partition, dead)
@@ -102,15 +111,30 @@ func (p *purger) readTopic(ctx context.Context) error {
 	}
 
 	p.followSiblings()
-	_, err = p.catalog.limits.readFromBrokers(ctx, p.client.Client)
-	return err
+	return p.catalog.completeStates(ctx, p.client)
 }
 
-func (p *purger) readHistory(ctx context.Context, deadLetters partitionSpans) (err error) {
-	if p.catalog, err = newCatalog(ctx, p.client, p.ConfiguredLimit); err != nil {
-		return err
+func (p *purger) addPartitions(ctx context.Context, topic purgeTopic) (partitionSpans, error) {
+	// first, so that a transaction that begins in between does not look like one that hides records
+	ends, err := p.listOffsets(ctx, topic, kafkaread.End)
+	if err != nil {
+		return nil, err
+	}
+	spans, err := listSpansOfTopic(ctx, p.client, topic.Topic)
+	if err != nil {
+		return nil, err
 	}
 
+	for _, tp := range spans.sortedPartitions() {
+		s := spans[tp]
+		partition := &purgePartition{topic: topic, number: tp.partition, start: s.start, end: s.end, laterEnd: s.end}
+		p.partitions = append(p.partitions, partition)
+		p.behindTransaction += max(ends[tp.partition]-s.end, 0)
+	}
+	return spans, nil
+}
+
+func (p *purger) readHistory(ctx context.Context, deadLetters partitionSpans) error {
 	log, denied, err := openHistory(ctx, p.client, "", p.Warn)
 	if err != nil {
 		return err
@@ -178,21 +202,24 @@ func digestRecord(key, value []byte, headers []kgo.RecordHeader) uint64 {
 // readLaterLetters reads on to the end of the topic, also through open transactions. A dead letter there may be aborted,
 // so it only makes the purge keep more, and the catalog learns nothing from it.
 func (p *purger) readLaterLetters(ctx context.Context) error {
-	ends, err := p.listOffsets(ctx, kafkaread.End)
-	if err != nil {
-		return err
-	}
-
+	var ends []int64
 	for _, partition := range p.partitions {
-		cursor := p.client.Cursor(p.topic, partition.number, partition.laterEnd, ends[partition.number])
-		err := cursor.Each(ctx, func(rec *kgo.Record) error {
+		var err error
+		if partition.number == 0 {
+			if ends, err = p.listOffsets(ctx, partition.topic, kafkaread.End); err != nil {
+				return err
+			}
+		}
+
+		cursor := p.client.Cursor(partition.topic.Topic, partition.number, partition.laterEnd, ends[partition.number])
+		err = cursor.Each(ctx, func(rec *kgo.Record) error {
 			if record, _ := p.describeRecord(rec); record.kind == kindLetter {
 				p.later = append(p.later, record)
 			}
 			return nil
 		})
 		if err != nil {
-			return fmt.Errorf("read %s: %w", p.Topic, err)
+			return fmt.Errorf("read %s: %w", partition.topic.Name, err)
 		}
 		partition.laterEnd = cursor.Next
 	}
@@ -202,12 +229,16 @@ func (p *purger) readLaterLetters(ctx context.Context) error {
 // countArrivedLetters looks behind the cuts for dead letters that should be gone. A purge with another filter moves
 // them there, and a user who erases a customer must hear of it.
 func (p *purger) countArrivedLetters(ctx context.Context) error {
-	spans, err := listSpansOfTopic(ctx, p.client, p.topic)
-	if err != nil {
-		return err
+	spans := partitionSpans{}
+	for _, topic := range p.topics {
+		topicSpans, err := listSpansOfTopic(ctx, p.client, topic.Topic)
+		if err != nil {
+			return err
+		}
+		maps.Copy(spans, topicSpans)
 	}
 	for _, partition := range p.partitions {
-		s := spans[topicPartition{topic: p.Topic, partition: partition.number}]
+		s := spans[partition.key()]
 		s.next = max(s.next, partition.end)
 	}
 
@@ -227,10 +258,10 @@ func (p *purger) countArrivedLetters(ctx context.Context) error {
 	}, nil)
 }
 
-func (p *purger) listOffsets(ctx context.Context, at int64) ([]int64, error) {
-	offsets, err := p.client.Offsets(ctx, p.topic, at)
+func (p *purger) listOffsets(ctx context.Context, topic purgeTopic, at int64) ([]int64, error) {
+	offsets, err := p.client.Offsets(ctx, topic.Topic, at)
 	if err != nil {
-		return nil, fmt.Errorf("list the offsets of %s: %w", p.Topic, err)
+		return nil, fmt.Errorf("list the offsets of %s: %w", topic.Name, err)
 	}
 	return offsets, nil
 }

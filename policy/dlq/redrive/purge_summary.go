@@ -72,9 +72,12 @@ func (r *PurgeResult) countDeleted(dead *deadLetter) {
 }
 
 func (r *PurgeResult) countNotClosed(dead *deadLetter, matches bool) {
-	if dead.state() == stateUnconfirmed {
+	switch dead.state() {
+	case stateUnconfirmed:
 		r.Kept.Unconfirmed++
-	} else {
+	case stateScheduled:
+		r.Kept.Scheduled++
+	default:
 		r.Kept.Open++
 	}
 	if matches {
@@ -126,6 +129,6 @@ func (p *purger) findRewriteTime(segmentMs int64) time.Time {
 }
 
 func (p *purger) positiveConfig(key string) int64 {
-	value, _ := strconv.ParseInt(p.configs[key], 10, 64)
+	value, _ := strconv.ParseInt(p.topics[0].configs[key], 10, 64)
 	return max(value, 0)
 }

@@ -20,9 +20,10 @@ type indexedLetter struct {
 	partition int32    // of the dead-letter topic
 	groupBit  uint16
 
-	matches      bool // the filter, apart from the state
-	isSelected   bool
-	isUnreadable bool // it has a later version of the format, and nothing else is set but its place
+	matches            bool // the filter, apart from the state
+	isSelected         bool
+	isInScheduledTopic bool
+	isUnreadable       bool // it has a later version of the format, and nothing else is set but its place
 }
 
 // indexDeadLetters reads the dead letters once ahead of the run, because the fullest one of a record may come last, and
@@ -56,13 +57,16 @@ func (r *redriver) indexDeadLetters(ctx context.Context, spans partitionSpans) e
 }
 
 func (r *redriver) indexRecord(rec *kgo.Record, onLetter Filter) error {
-	r.closed.lastEpochs[rec.Partition] = rec.LeaderEpoch
+	if rec.Topic == r.Topic {
+		r.closed.lastEpochs[rec.Partition] = rec.LeaderEpoch
+	}
 	dead := r.catalog.parseDeadLetter(rec, r.To)
 	if dead == nil {
 		return nil
 	}
 
 	l := indexedLetter{partition: rec.Partition, place: logPlace{offset: rec.Offset, leaderEpoch: rec.LeaderEpoch}}
+	l.isInScheduledTopic = dead.isInScheduledTopic
 	if dead.Version > letter.Version {
 		l.isUnreadable = true
 		r.letters = append(r.letters, l)
@@ -71,7 +75,9 @@ func (r *redriver) indexRecord(rec *kgo.Record, onLetter Filter) error {
 
 	r.catalog.learn(dead)
 	if dead.isNote() {
-		r.closed.addNote(dead)
+		if !dead.isInScheduledTopic {
+			r.closed.addNote(dead)
+		}
 		return nil
 	}
 	if r.scope != "" && dead.Group == r.scope { // the brokers may not list that group
@@ -83,7 +89,7 @@ func (r *redriver) indexRecord(rec *kgo.Record, onLetter Filter) error {
 	r.index.states[key] = state
 
 	l.groupBit = r.failedGroups.assignGroupBit(dead)
-	if r.needsReplay(dead) {
+	if r.needsReplay(dead) || !dead.isClosed() { // a mark must not pass a scheduled one
 		l.failure = dead.failure()
 		l.key = key
 		l.matches = onLetter.matchesDeadLetter(dead, r.now)
@@ -121,6 +127,9 @@ func (r *redriver) selectInIndex(ctx context.Context, l *indexedLetter, onState 
 			"fifth attempt on: if the limit is higher, finished jobs run again (allow DescribeConfigs on the group and "+
 			"the cluster, or write audit.delivery_limits)", dead.Group))
 	}
+	if dead.source.Target != dead.Topic {
+		r.retryTopics[dead.source.Target] = true
+	}
 	_, err := r.lookupTargetTopic(ctx, dead.source.Target)
 	return err
 }
@@ -128,7 +137,7 @@ func (r *redriver) selectInIndex(ctx context.Context, l *indexedLetter, onState 
 // learnLimits reads the limits of the groups. Where that is not allowed, it reads the dead letters before the spans that
 // may show a higher delivery count.
 func (r *redriver) learnLimits(ctx context.Context, spans partitionSpans) error {
-	if _, err := r.catalog.limits.readFromBrokers(ctx, r.client.Client); err != nil {
+	if err := r.catalog.completeStates(ctx, r.client); err != nil {
 		return err
 	}
 
@@ -153,7 +162,7 @@ func (r *redriver) learnLimits(ctx context.Context, spans partitionSpans) error 
 		return fmt.Errorf("topic %s: %w", r.Topic, err)
 	}
 
-	before := spans.clone()
+	before := spans.ofTopic(r.Topic).clone()
 	for at, s := range before {
 		s.end = s.next
 		s.next = min(offsets[at.topic][at.partition].Offset, s.end)

@@ -44,8 +44,8 @@ type topicReaders struct {
 	byTopic     map[string][]string // sorted
 	hiddenCause string              // why further groups may read them; empty: there are no others
 	movedOff    map[string][]string // by topic: the groups that have an offset there, but are busy with other topics
-	// skipTarget has the stopped groups of Options.To that would begin after the replayed records. It is sorted.
-	skipTarget []string
+	// skipTarget has, by target, the stopped groups that would begin after the replayed records. They are sorted.
+	skipTarget map[string][]string
 	// mayHideTarget is set if the brokers are known to hide groups, so that one of these may read Options.To.
 	mayHideTarget bool
 
@@ -66,7 +66,7 @@ func (r *redriver) loadReaders(ctx context.Context) error {
 
 	usage, err := readGroupUsage(ctx, r.client, r.listGroups(ctx), partitionCounts)
 	err = errors.Join(r.listGroupsErr, err)
-	skipTarget, targetErr := r.findGroupsThatSkipTarget(ctx, usage)
+	skipTarget, targetErr := r.findGroupsThatSkipTargets(ctx, usage)
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
@@ -139,7 +139,7 @@ func (r *redriver) findServedGroups(dead *deadLetter) history.GroupList {
 	var served []string
 	for i, group := range r.failedGroups[dead.Topic] {
 		readsTarget := r.readers != nil && slices.Contains(r.readers.byTopic[dead.source.Target], group) &&
-			!slices.Contains(r.readers.skipTarget, group)
+			!slices.Contains(r.readers.skipTarget[dead.source.Target], group)
 		if state.selectedGroupBits&(1<<i) != 0 || readsTarget {
 			served = append(served, group)
 		}
@@ -157,8 +157,8 @@ func (r *redriver) findUnsubscribedGroups(dead *deadLetter) (groups []string) {
 	_, isListed := r.groups[dead.Group]
 	switch target := dead.source.Target; {
 	case target == dead.Topic:
-	case len(r.readers.skipTarget) > 0:
-		groups = r.readers.skipTarget
+	case len(r.readers.skipTarget[target]) > 0:
+		groups = r.readers.skipTarget[target]
 	case len(r.readers.byTopic[target]) > 0 || r.readers.mayHideTarget:
 	case dead.Group == "":
 		groups = r.readers.byTopic[dead.Topic]

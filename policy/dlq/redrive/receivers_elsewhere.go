@@ -24,8 +24,8 @@ func (r *redriver) askBeforeRefusing(ctx context.Context, dead *deadLetter, key 
 	}
 	if !r.readers.hasIdleGroups && len(r.findUnsubscribedGroups(dead)) > 0 {
 		r.readers.hasIdleGroups = true
-		if stopped := withoutGroups(r.readers.skipTarget, r.IgnoredGroups); len(stopped) > 0 {
-			r.warnOnce(describeSkippedTarget(stopped, r.To))
+		if stopped := withoutGroups(r.readers.skipTarget[dead.source.Target], r.IgnoredGroups); len(stopped) > 0 {
+			r.warnOnce(describeSkippedTarget(stopped, dead.source.Target))
 		} else {
 			r.readers.byTopic[dead.source.Target] = r.findIdleShareGroups(ctx, dead.source.Target)
 		}

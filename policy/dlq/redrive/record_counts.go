@@ -1,11 +1,12 @@
 package redrive
 
-// RecordCounts counts failed records by state. A record counts once for each group, however many dead letters it has:
-// Failed = Open + Unconfirmed + Replayed + Discarded + Accepted + Unknown.
+// RecordCounts counts failed records by state. A record counts once for each group, however many dead letters and rounds it has:
+// Failed = Open + Unconfirmed + Scheduled + Replayed + Discarded + Accepted + Unknown.
 type RecordCounts struct {
 	Failed      int `json:"failed"`
 	Open        int `json:"open"`
 	Unconfirmed int `json:"unconfirmed"`
+	Scheduled   int `json:"scheduled,omitempty"`
 	Replayed    int `json:"replayed"`
 	Discarded   int `json:"discarded"`
 	Accepted    int `json:"accepted"`
@@ -25,6 +26,7 @@ func (c *RecordCounts) Add(other RecordCounts) {
 	c.Failed += other.Failed
 	c.Open += other.Open
 	c.Unconfirmed += other.Unconfirmed
+	c.Scheduled += other.Scheduled
 	c.Replayed += other.Replayed
 	c.Discarded += other.Discarded
 	c.Accepted += other.Accepted
@@ -44,9 +46,11 @@ const (
 	urgencyAccepted
 	urgencyDiscarded
 	urgencyReplayed
+	urgencyEarlierRound // replayed, and its job counts by a later round
 	urgencyNoHistory
 	urgencyBelowLimit
 	urgencyLimitUnknown
+	urgencyScheduled
 	urgencySpooled // open, because nobody can replay or discard it yet
 	urgencyAcceptedLate
 	urgencyOpen
@@ -63,6 +67,8 @@ func (l *Letter) urgency() urgency {
 		return urgencyAcceptedLate
 	case l.IsOpen():
 		return urgencyOpen
+	case l.IsScheduled():
+		return urgencyScheduled
 	case l.IsUnconfirmed() && l.BeforeOldPosition:
 		return urgencyNoHistory
 	case l.IsUnconfirmed() && l.isLimitKnown:
@@ -83,6 +89,7 @@ func newRecordCounts(records [urgencyCount]int) RecordCounts {
 	c := RecordCounts{
 		Open:         records[urgencyOpen] + records[urgencyAcceptedLate] + records[urgencySpooled],
 		Unconfirmed:  records[urgencyLimitUnknown] + records[urgencyBelowLimit] + records[urgencyNoHistory],
+		Scheduled:    records[urgencyScheduled],
 		Replayed:     records[urgencyReplayed],
 		Discarded:    records[urgencyDiscarded],
 		Accepted:     records[urgencyAccepted],
@@ -92,6 +99,7 @@ func newRecordCounts(records [urgencyCount]int) RecordCounts {
 		BelowLimit:   records[urgencyBelowLimit],
 		NoHistory:    records[urgencyNoHistory],
 	}
+	records[urgencyEarlierRound] = 0
 	for _, n := range records {
 		c.Failed += n
 	}

@@ -86,7 +86,7 @@ func (r *sourceReplayer) collectReferences(ctx context.Context) error {
 }
 
 func (r *sourceReplayer) collectReferencesFromDLQ(ctx context.Context) error {
-	deadLetters, err := listSpans(ctx, r.client, r.Topic)
+	deadLetters, err := r.listLetterSpans(ctx)
 	if err != nil {
 		return err
 	}
@@ -120,7 +120,7 @@ func (r *sourceReplayer) collectReferencesFromDLQ(ctx context.Context) error {
 	if deadLetters.hasLostRecords() {
 		return errLettersMoved
 	}
-	if _, err := r.catalog.limits.readFromBrokers(ctx, r.client.Client); err != nil {
+	if err := r.catalog.completeStates(ctx, r.client); err != nil {
 		return err
 	}
 

@@ -33,10 +33,11 @@ type Result struct {
 	// unreadable.
 	Unpaced map[string]string `json:"unpaced,omitempty"`
 
-	Discarded    int64 `json:"discarded"`     // not replayed, because of Discard
-	NoRecord     int64 `json:"no_record"`     // offsets of transaction markers, and of aborted or compacted records
-	KnownExpired int64 `json:"known_expired"` // expired records that an earlier run has reported
-	Limited      bool  `json:"limited"`       // Options.Limit has ended the run
+	Discarded    int64 `json:"discarded"`           // not replayed, because of Discard
+	Scheduled    int64 `json:"scheduled,omitempty"` // not replayed, because they wait for their round
+	NoRecord     int64 `json:"no_record"`           // offsets of transaction markers, and of aborted or compacted records
+	KnownExpired int64 `json:"known_expired"`       // expired records that an earlier run has reported
+	Limited      bool  `json:"limited"`             // Options.Limit has ended the run
 	// NoPayloadTopics divides Skipped.NoPayload by source topic.
 	NoPayloadTopics map[string]int64 `json:"no_payload_topics,omitempty"`
 	// UncertainCauses has the values for Options.Include that would replay Skipped.Uncertain.
@@ -102,7 +103,7 @@ func (r *Result) Unsettled() int64 {
 	return r.Skipped.Letters() + r.KnownExpired + r.NoRecord
 }
 
-// countClosed counts a dead letter in a closed state. It ignores others.
+// countClosed counts a dead letter in a state that needs no replay. It ignores others.
 func (r *Result) countClosed(state string) {
 	switch state {
 	case stateReplayed:
@@ -111,6 +112,8 @@ func (r *Result) countClosed(state string) {
 		r.Accepted++
 	case stateDiscarded:
 		r.Discarded++
+	case stateScheduled:
+		r.Scheduled++
 	}
 }
 

@@ -240,7 +240,7 @@ func (r *redriver) buildResultEntries(s *shipment) (entries []history.Entry) {
 		}
 
 		hops := "0" // leaves it to the copy's header
-		if c := s.candidates[i]; c != nil {
+		if c := s.candidates[i]; c != nil && !r.sendsRounds {
 			hops = strconv.Itoa(c.dead.Hops)
 		}
 		source := &claim.Entry
@@ -252,6 +252,7 @@ func (r *redriver) buildResultEntries(s *shipment) (entries []history.Entry) {
 				Partition: s.Intent.Partition,
 				Offset:    offset,
 				Target:    hops,
+				User:      source.User,
 				Originals: history.Originals{Topic: source.Topic, TopicID: source.TopicID},
 			})
 		}

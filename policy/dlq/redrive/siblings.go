@@ -68,7 +68,7 @@ type siblingMatches struct {
 
 // follower is a dead letter that the filter has not matched, but that may have a sibling that it has.
 type follower struct {
-	partition   int32
+	partition   *purgePartition
 	index       int // in purgePartition.records
 	hash        uint64
 	lacksFields bool // it may match for all that it says itself
@@ -89,7 +89,7 @@ func (p *purger) addToSiblings(partition *purgePartition, dead *deadLetter) {
 	}
 	if !matches && p.onLetter.mayFollowSibling(dead, p.now) {
 		p.siblings.followers = append(p.siblings.followers,
-			follower{partition: partition.number, index: index, hash: hash, lacksFields: lacksFields})
+			follower{partition: partition, index: index, hash: hash, lacksFields: lacksFields})
 	}
 }
 
@@ -97,7 +97,7 @@ func (p *purger) addToSiblings(partition *purgePartition, dead *deadLetter) {
 func (p *purger) followSiblings() {
 	for _, f := range p.siblings.followers {
 		hasMatched, isChecked := p.siblings.hasMatched[f.hash]
-		p.partitions[f.partition].records[f.index].matches = hasMatched
+		f.partition.records[f.index].matches = hasMatched
 		if f.lacksFields && !isChecked {
 			p.unchecked++
 		}

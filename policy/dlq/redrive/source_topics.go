@@ -3,6 +3,7 @@ package redrive
 import (
 	"context"
 	"fmt"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -43,10 +44,22 @@ func (c *catalog) keepSourceTopicsOf(ctx context.Context, h *historyLog, deadLet
 	c.sourceTopics = map[string]bool{}
 	return deadLetters.clone().forEachRemainingRecord(ctx, h.client, func(rec *kgo.Record) error {
 		if dead := c.parseDeadLetter(rec, ""); dead != nil {
-			c.keepSourceTopic(dead.source.Topic, dead.source.TopicID)
+			c.keepTopicsOf(dead)
 		}
 		return nil
 	}, nil)
+}
+
+// keepTopicsOf is keepSourceTopic for all topics whose entries concern a dead letter.
+func (c *catalog) keepTopicsOf(dead *deadLetter) (isNew bool) {
+	isNew = c.keepSourceTopic(strings.Clone(dead.source.Topic), dead.source.TopicID)
+	if dead.SourceTopic != "" {
+		isNew = c.keepSourceTopic(dead.SourceTopic, "") || isNew
+	}
+	if dead.source.Target != dead.source.Topic { // for the copies of other runs
+		isNew = c.keepSourceTopic(dead.source.Target, "") || isNew
+	}
+	return isNew
 }
 
 // keepSourceTopic adds a topic to a catalog that is limited, and reports whether the topic is new. id may be empty.

@@ -93,6 +93,13 @@ func (p partitionSpans) singleTopic() *kafkaread.Topic {
 	return nil
 }
 
+// ofTopic returns the spans of one topic. They are not copied.
+func (p partitionSpans) ofTopic(name string) partitionSpans {
+	part := maps.Clone(p)
+	maps.DeleteFunc(part, func(at topicPartition, _ *span) bool { return at.topic != name })
+	return part
+}
+
 // capEndsAt leaves out the records that have arrived since an earlier reading of the same topic.
 func (p partitionSpans) capEndsAt(earlier partitionSpans) {
 	for tp, s := range p {

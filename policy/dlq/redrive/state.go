@@ -13,12 +13,13 @@ import (
 const (
 	stateOpen        = "open"
 	stateUnconfirmed = "unconfirmed"
+	stateScheduled   = "scheduled"
 	stateReplayed    = "replayed"
 	stateDiscarded   = "discarded"
 	stateAccepted    = "accepted"
 )
 
-var states = []string{stateOpen, stateUnconfirmed, stateReplayed, stateDiscarded, stateAccepted}
+var states = []string{stateOpen, stateUnconfirmed, stateScheduled, stateReplayed, stateDiscarded, stateAccepted}
 
 // state is the one decision of what has become of a dead letter. Its catalog must have tracked replays.
 func (dead *deadLetter) state() string {
@@ -31,8 +32,18 @@ func (dead *deadLetter) state() string {
 		return stateAccepted
 	case dead.unconfirmed, dead.isBeforeOldPosition:
 		return stateUnconfirmed
+	case dead.round != (round{}) && dead.obstacle.cause == "":
+		return stateScheduled
 	}
 	return stateOpen
+}
+
+// openSince returns from when a person could have decided about the dead letter.
+func (dead *deadLetter) openSince() time.Time {
+	if due := dead.round.due(); due.After(dead.Time) && due.Before(time.Now()) {
+		return due
+	}
+	return dead.Time
 }
 
 // isClosed reports whether nobody has to decide about the dead letter. Nothing opens it again.
@@ -46,6 +57,9 @@ func (l *Letter) IsOpen() bool { return l.State == stateOpen }
 
 // IsUnconfirmed reports whether the dead letter would be open, except that its record may have been delivered again.
 func (l *Letter) IsUnconfirmed() bool { return l.State == stateUnconfirmed }
+
+// IsScheduled reports whether the dead letter waits for its round.
+func (l *Letter) IsScheduled() bool { return l.State == stateScheduled }
 
 // NeedsHistory reports whether the filter selects by state.
 func (f Filter) NeedsHistory() bool {
@@ -80,6 +94,7 @@ type failure struct {
 	checksum             uint32
 	deliveryCount        int16
 	limitUnknown         bool
+	isFromOtherWriter    bool
 }
 
 // failureOrigin has the facts that many failures share.
@@ -98,12 +113,13 @@ func (dead *deadLetter) failure() failure {
 			target:    dead.source.Target,
 			partition: dead.source.Partition,
 		}),
-		offset:        dead.source.Offset,
-		failedAtMs:    dead.Time.UnixMilli(),
-		recordMs:      dead.Timestamp.UnixMilli(),
-		checksum:      dead.source.Checksum,
-		deliveryCount: dead.DeliveryCount,
-		limitUnknown:  dead.LimitUnknown,
+		offset:            dead.source.Offset,
+		failedAtMs:        dead.Time.UnixMilli(),
+		recordMs:          dead.Timestamp.UnixMilli(),
+		checksum:          dead.source.Checksum,
+		deliveryCount:     dead.DeliveryCount,
+		limitUnknown:      dead.LimitUnknown,
+		isFromOtherWriter: dead.isFromOtherWriter,
 	}
 }
 
@@ -111,7 +127,8 @@ func (dead *deadLetter) failure() failure {
 func (c *catalog) judge(f failure) deadLetter {
 	origin := f.origin.Value()
 	dead := deadLetter{
-		dlqTopic: origin.dlqTopic,
+		dlqTopic:          origin.dlqTopic,
+		isFromOtherWriter: f.isFromOtherWriter,
 		Info: letter.Info{
 			Group:         origin.group,
 			Topic:         origin.topic,
@@ -155,7 +172,8 @@ func (dead *deadLetter) noteKind() history.Kind {
 func (c *catalog) learn(dead *deadLetter) (changesOthers bool) {
 	if !dead.isNote() {
 		c.exclusions.addLetter(dead)
-		return c.limits.addLetter(dead, c.topicNames[dead.source.TopicID] != "")
+		isEvidence := c.limits.addLetter(dead, c.topicNames[dead.source.TopicID] != "")
+		return c.schedule.addLetter(dead) || isEvidence
 	}
 
 	key := dead.acceptanceKey(dead.noteKind(), dead.dlqTopic)
@@ -187,4 +205,5 @@ func (c *catalog) setState(dead *deadLetter) {
 	dead.unconfirmed = c.limits.isUnconfirmed(dead)
 	dead.isExcluded = c.exclusions.covers(dead)
 	dead.isBeforeOldPosition = c.oldPositions.covers(dead)
+	c.setRound(dead)
 }

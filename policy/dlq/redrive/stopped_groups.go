@@ -14,19 +14,36 @@ import (
 	"github.com/ackproxy/ackproxy/internal/util/english"
 )
 
-// This file finds the stopped share groups that would never get the records that a run writes to Options.To.
+// This file finds the stopped share groups that would never get the records that a run writes to another topic than their
+// source.
 
 const offsetResetKey = "share.auto.offset.reset"
 
-// findGroupsThatSkipTarget returns the share groups without a member on Options.To that have a start offset in only some
+// findGroupsThatSkipTargets returns topicReaders.skipTarget.
+func (r *redriver) findGroupsThatSkipTargets(ctx context.Context, usage *groupUsage) (map[string][]string, error) {
+	skipping := map[string][]string{}
+	for target := range r.targets {
+		if target != r.To && !r.retryTopics[target] {
+			continue
+		}
+		groups, err := r.findGroupsThatSkipTarget(ctx, usage, target)
+		if err != nil {
+			return nil, err
+		}
+		skipping[target] = groups
+	}
+	return skipping, nil
+}
+
+// findGroupsThatSkipTarget returns the share groups without a member on a target that have a start offset in only some
 // of its partitions, and begin the others at their end. A running group needs no start offset: it gets none before its
 // first record, so demanding one would keep that record from it for ever.
-func (r *redriver) findGroupsThatSkipTarget(ctx context.Context, usage *groupUsage) (skipping []string, err error) {
-	for _, group := range usage.groupsWithOffset(r.To) {
-		at := groupTopic{group: group, topic: r.To}
+func (r *redriver) findGroupsThatSkipTarget(ctx context.Context, usage *groupUsage, target string) (skipping []string, err error) {
+	for _, group := range usage.groupsWithOffset(target) {
+		at := groupTopic{group: group, topic: target}
 		isShareGroup := strings.EqualFold(r.groups[group].GroupType, "share")
 		isRunning := usage.subscribed[at] || (r.groups[group].State != "Empty" && !usage.isSettled[group])
-		if !isShareGroup || isRunning || r.isLeftOverFromTool(group) || usage.offsets[at] >= r.catalog.partitionCounts[r.To] {
+		if !isShareGroup || isRunning || r.isLeftOverFromTool(group) || usage.offsets[at] >= r.catalog.partitionCounts[target] {
 			continue
 		}
 

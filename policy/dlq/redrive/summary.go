@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ackproxy/ackproxy/internal/kafka/dlqname"
 	"github.com/ackproxy/ackproxy/policy/dlq/letter"
 )
 
@@ -21,13 +22,16 @@ type Summary struct {
 	// bareRows has the rows of dead letters whose payload is unavailable, because a whole one may follow.
 	bareRows  map[failureKey]*rowTotals
 	templates templateCache
+	// lastRounds has the latest round of each job that has rounds, by a hash of its group and first record.
+	lastRounds map[uint64]countedRound
 }
 
 // rowKey has the properties that the dead letters of a Row share.
 type rowKey struct {
 	where                                                 Where
 	dlq, cluster, topic, group, reason, payload, template string
-	isRefused, isMixed                                    bool
+	noRetry                                               string
+	isRefused, isMixed, awaitsGroup                       bool
 }
 
 // failureKey is a hash of what a dead letter without payload shares with its whole copy.
@@ -37,7 +41,7 @@ func (l *Letter) failureKey() failureKey {
 	return failureKey(maphash.Comparable(idSeed, struct {
 		dlq, id  string
 		failedAt int64
-	}{dlq: l.DLQ, id: l.ID, failedAt: l.Time.UnixMilli()}))
+	}{dlq: strings.TrimPrefix(l.DLQ, dlqname.ScheduledPrefix), id: l.ID, failedAt: l.Time.UnixMilli()}))
 }
 
 // maxRows is the number of rows from which on a new template gets no row of its own. Messages can contain any text.
@@ -62,6 +66,7 @@ func (s *Summary) Add(l Letter, isDeadLetter bool) {
 	if s.rowsByKey == nil {
 		s.rowsByKey = map[rowKey]*rowTotals{}
 		s.records = newRecordIndex()
+		s.lastRounds = map[uint64]countedRound{}
 		s.bareRows = map[failureKey]*rowTotals{}
 	}
 
@@ -72,25 +77,68 @@ func (s *Summary) Add(l Letter, isDeadLetter bool) {
 		bare.ids.remove(l.ID)
 	}
 	row.addLetter(&l)
-	s.countRecord(&l, row, bare)
+	key := s.countRecord(&l, row, bare)
+	if !l.Due.IsZero() || l.Job != "" {
+		s.countJobOnce(&l, key)
+	}
+}
+
+type countedRound struct {
+	key    indexKey
+	rounds int32
+}
+
+// countJobOnce takes a replayed round out of the counts if its job has a later one. So no header can hide a record
+// that is not closed.
+func (s *Summary) countJobOnce(l *Letter, key indexKey) {
+	job := cmp.Or(l.Job, letter.Place{Topic: l.Topic, Partition: l.SourcePartition, Offset: l.SourceOffset}.String())
+	hash := maphash.Comparable(idSeed, [2]string{l.Group, job})
+
+	earlierRound := countedRound{key: key, rounds: int32(l.Rounds)}
+	last, isKnown := s.lastRounds[hash]
+	if !isKnown || earlierRound.rounds > last.rounds {
+		last, earlierRound = earlierRound, last
+		s.lastRounds[hash] = last
+	}
+	if !isKnown || earlierRound.rounds == last.rounds {
+		return
+	}
+
+	state := s.records.states[earlierRound.key]
+	if row, counted := s.decodeCount(state); counted == urgencyReplayed {
+		row.records[urgencyReplayed]--
+		row.records[urgencyEarlierRound]++
+		state.value = row.encodeCount(urgencyEarlierRound)
+		s.records.states[earlierRound.key] = state
+	}
+}
+
+func (t *rowTotals) encodeCount(u urgency) uint32 { return t.number*uint32(urgencyCount) + uint32(u) }
+
+func (s *Summary) decodeCount(state recordState) (*rowTotals, urgency) {
+	return s.rows[state.value/uint32(urgencyCount)], urgency(state.value) % urgencyCount
 }
 
 func (s *Summary) findOrAddRow(l *Letter) *rowTotals {
+	dlqTopic, _ := dlqname.CutScheduled(l.DLQ)
 	key := rowKey{
-		dlq:       l.DLQ,
-		where:     l.Where,
-		cluster:   l.Cluster,
-		isRefused: l.Refused,
-		topic:     l.Topic,
-		group:     l.Group,
-		reason:    l.Reason,
-		payload:   l.Payload,
-		template:  s.templates.templateOf(l.Message),
+		dlq:         dlqTopic,
+		noRetry:     l.NoRetry,
+		awaitsGroup: l.AwaitsGroup,
+		where:       l.Where,
+		cluster:     l.Cluster,
+		isRefused:   l.Refused,
+		topic:       cmp.Or(l.JobTopic, l.Topic),
+		group:       l.Group,
+		reason:      l.Reason,
+		payload:     l.Payload,
+		template:    s.templates.templateOf(l.Message),
 	}
 
 	row := s.rowsByKey[key]
 	if row == nil && len(s.rows) >= maxRows {
 		key.template = ""
+		key.noRetry = ""
 		key.isMixed = true
 		row = s.rowsByKey[key]
 	}
@@ -99,18 +147,20 @@ func (s *Summary) findOrAddRow(l *Letter) *rowTotals {
 	}
 
 	row = &rowTotals{number: uint32(len(s.rows)), Row: Row{
-		DLQ:      l.DLQ,
-		Where:    l.Where,
-		Cluster:  l.Cluster,
-		Refused:  l.Refused,
-		Topic:    l.Topic,
-		Group:    l.Group,
-		Reason:   l.Reason,
-		Payload:  l.Payload,
-		Template: key.template,
-		Mixed:    key.isMixed,
-		Oldest:   l.Time,
-		Newest:   l.Time,
+		DLQ:         key.dlq,
+		NoRetry:     key.noRetry,
+		AwaitsGroup: key.awaitsGroup,
+		Where:       l.Where,
+		Cluster:     l.Cluster,
+		Refused:     l.Refused,
+		Topic:       key.topic,
+		Group:       l.Group,
+		Reason:      l.Reason,
+		Payload:     l.Payload,
+		Template:    key.template,
+		Mixed:       key.isMixed,
+		Oldest:      l.Time,
+		Newest:      l.Time,
 	}}
 	s.rows = append(s.rows, row)
 	s.rowsByKey[key] = row
@@ -137,7 +187,7 @@ func (s *Summary) takeBareRow(l *Letter, row *rowTotals) *rowTotals {
 
 // countRecord counts the record of a dead letter in row, unless an earlier dead letter is as urgent. bare is the row
 // that the dead letter has left, or nil.
-func (s *Summary) countRecord(l *Letter, row, bare *rowTotals) {
+func (s *Summary) countRecord(l *Letter, row, bare *rowTotals) indexKey {
 	source := l.source
 	source.Target = l.Group
 	key, state, isCounted := s.records.lookupState(&source)
@@ -145,22 +195,26 @@ func (s *Summary) countRecord(l *Letter, row, bare *rowTotals) {
 	current := l.urgency()
 	row.isStateUnknown = row.isStateUnknown || current == urgencyUnknown
 	if isCounted {
-		countedIn, counted := s.rows[state.value/uint32(urgencyCount)], urgency(state.value)%urgencyCount
+		countedIn, counted := s.decodeCount(state)
 		if countedIn != bare && counted >= current {
 			s.records.states[key] = state // the dead letter may have added to the record's identity
-			return
+			return key
 		}
 		countedIn.records[counted]--
 		current = max(current, counted)
 	}
 
-	state.value = row.number*uint32(urgencyCount) + uint32(current)
+	state.value = row.encodeCount(current)
 	s.records.states[key] = state
 	row.records[current]++
 	if current.isOpen() {
-		row.OldestOpen = earlier(row.OldestOpen, l.Time)
+		row.OldestOpen = earlier(row.OldestOpen, cmp.Or(l.openSince.UTC(), l.Time))
 		row.OldestOpenWritten = earlier(row.OldestOpenWritten, l.writtenAt)
 	}
+	if current == urgencyScheduled {
+		row.NextDue = earlier(row.NextDue, l.Due)
+	}
+	return key
 }
 
 func (t *rowTotals) addLetter(l *Letter) {
@@ -174,6 +228,7 @@ func (t *rowTotals) addLetter(l *Letter) {
 	t.ids.add(l.ID)
 	t.Bytes += int64(max(l.KeyBytes, 0) + max(l.ValueBytes, 0))
 	t.MaxHops = max(t.MaxHops, l.Hops)
+	t.MaxRounds = max(t.MaxRounds, l.Rounds)
 	if l.Time.Before(t.Oldest) {
 		t.Oldest = l.Time
 	}
@@ -211,6 +266,10 @@ func (s *Summary) Rows() []Row {
 		row.Records = newRecordCounts(t.records)
 		row.Open = row.Records.Open
 		row.Unconfirmed = row.Records.Unconfirmed
+		row.Scheduled = row.Records.Scheduled
+		if row.Scheduled == 0 {
+			row.NextDue = time.Time{}
+		}
 		if row.Open == 0 {
 			row.OldestOpen, row.OldestOpenWritten = time.Time{}, time.Time{}
 		}
@@ -226,7 +285,8 @@ func (s *Summary) Rows() []Row {
 		return cmp.Or(cmp.Compare(b.Letters, a.Letters), cmp.Compare(a.DLQ, b.DLQ), cmp.Compare(b.Where, a.Where),
 			cmp.Compare(a.Cluster, b.Cluster),
 			cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Group, b.Group),
-			cmp.Compare(a.Reason, b.Reason), cmp.Compare(a.Payload, b.Payload), cmp.Compare(a.Template, b.Template))
+			cmp.Compare(a.Reason, b.Reason), cmp.Compare(a.Payload, b.Payload), cmp.Compare(a.Template, b.Template),
+			cmp.Compare(a.NoRetry, b.NoRetry))
 	})
 	return rows
 }

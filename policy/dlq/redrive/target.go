@@ -32,7 +32,7 @@ type targetTopic struct {
 
 // lookupTargetTopic returns nil if the topic does not exist.
 func (r *redriver) lookupTargetTopic(ctx context.Context, name string) (*targetTopic, error) {
-	isForbidden := name == "" || name == r.Topic || name == HistoryTopic || len(name) > maxTopicName
+	isForbidden := name == "" || name == r.Topic || name == HistoryTopic || isScheduledTopic(name) || len(name) > maxTopicName
 	if t, known := r.targets[name]; known || isForbidden {
 		return t, nil
 	}

@@ -60,7 +60,16 @@ const (
 	// dead-letter topic, which is Target.
 	NotedAccepted     Kind = "noted_accepted"
 	NotedAcceptedLate Kind = "noted_accepted_late"
+
+	// RoundsHeld: a scheduler sends no rounds for Group and the source topic from the dead-letter topic Target. Note
+	// says why, and Value may be AwaitsGroup. Without a note, it sends them again.
+	RoundsHeld Kind = "rounds_held"
+	// RoundRefused: the round of Group's record cannot be sent. Target is the dead-letter topic, and Note says why.
+	RoundRefused Kind = "round_refused"
 )
+
+// AwaitsGroup is the Value of a RoundsHeld entry whose group is stopped, paused or behind.
+const AwaitsGroup = 1
 
 // Entry is one record of the topic. Times are milliseconds since 1970.
 type Entry struct {
@@ -80,7 +89,7 @@ type Entry struct {
 	MaxDeliveryCount int16
 	// User is who has replayed or discarded the record, as the writer claims. It may be empty.
 	User string
-	// Note is why the user has discarded the record. It may be empty.
+	// Note is why the user has discarded the record, or why a scheduler does not send it. It may be empty.
 	Note string
 	// ForGroups has the groups that a replay to another topic was made for. Empty: all.
 	ForGroups GroupList

@@ -66,6 +66,7 @@ type Sender struct {
 	topicLocks topicLocks  // serialises the unbatched producers for each topic
 	// why the cluster refused the connection at the last attempt; nil: it did not, or there was no attempt yet
 	connectErr atomic.Pointer[error]
+	outages    scheduledOutages
 }
 
 // codecs are tried in this order, until the topic accepts a dead letter.
@@ -155,6 +156,19 @@ func (s *Sender) Produce(ctx context.Context, deadLetter *letter.Record, done fu
 		return
 	}
 
+	if deadLetter.HasDue() {
+		s.produceScheduled(ctx, deadLetter, done)
+	} else {
+		s.produceAdmitted(ctx, deadLetter, s.options.Strip, done)
+	}
+}
+
+func (s *Sender) produceAdmitted(
+	ctx context.Context,
+	deadLetter *letter.Record,
+	mayStrip bool,
+	done func(stripped bool, err error),
+) {
 	alone := deadLetter.Size() > maxSharedRecordBytes
 	stripped := false
 
@@ -181,7 +195,7 @@ func (s *Sender) Produce(ctx context.Context, deadLetter *letter.Record, done fu
 		case (tooLarge || errors.Is(err, kerr.RecordListTooLarge)) && codec < len(codecs)-1:
 			codec++
 			s.produceInOwnBatch(ctx, deadLetter, codec, onResult)
-		case tooLarge && s.options.Strip && !stripped:
+		case tooLarge && mayStrip && !stripped:
 			codec = 0
 			stripped = true
 			deadLetter.Strip(TooLarge)
