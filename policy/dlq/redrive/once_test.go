@@ -236,7 +236,7 @@ func TestNewerFormats(t *testing.T) {
 	t.Parallel()
 	opts, cl := brokers(t, "orders", "dlq.orders")
 	newer := dead(0, nil)
-	newer.Headers = append(newer.Headers, kgo.RecordHeader{Key: letter.HeaderVersion, Value: []byte("2")})
+	newer.Headers = append(newer.Headers, kgo.RecordHeader{Key: letter.HeaderVersion, Value: []byte(strconv.Itoa(letter.Version + 1))})
 	put(t, cl, newer)
 
 	if r := returns(t, 0, Options{Client: opts}); r.Skipped.Newer != 1 {

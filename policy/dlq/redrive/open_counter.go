@@ -48,9 +48,9 @@ type OpenCounter struct {
 
 	oldPositionsAt time.Time // when their groups were last read
 	isHiddenSince  time.Time // when isHidden was last emptied
-	firstReplays   int       // in the catalog, after the history was read from its start
-	lettersRead    int       // by the current Count
-	hasNewEvidence bool      // a record since the last count may change the state of earlier dead letters
+	replayGrowth   replayGrowth
+	lettersRead    int  // by the current Count
+	hasNewEvidence bool // a record since the last count may change the state of earlier dead letters
 }
 
 type dlqPartition struct {
@@ -172,7 +172,11 @@ func (c *OpenCounter) Count(ctx context.Context, expected []string) (OpenCounts,
 	}
 
 	result.Counts = c.sumCounts()
-	c.forgetOldRounds()
+	if c.history != nil && c.replayGrowth.hasDoubled(c.catalog) {
+		c.catalog.trackReplaysWithoutTimes()
+		c.history = nil
+		c.replayGrowth = replayGrowth{}
+	}
 	return result, nil
 }
 
@@ -230,19 +234,6 @@ func (r *OpenCounts) addReadError(topic string, err error) error {
 	return nil
 }
 
-// forgetOldRounds begins anew once the replays in memory have doubled, because rounds add to them for ever, while their
-// scheduler deletes them from the history.
-func (c *OpenCounter) forgetOldRounds() {
-	const minReplays = 100_000
-	replays := len(c.catalog.replays.index.states)
-	c.firstReplays = cmp.Or(c.firstReplays, replays)
-	if replays > 2*c.firstReplays+minReplays && c.history != nil {
-		c.catalog.trackReplays()
-		c.history = nil
-		c.firstReplays = 0
-	}
-}
-
 func (c *OpenCounter) connect() (err error) {
 	if c.client != nil {
 		return nil
@@ -251,7 +242,7 @@ func (c *OpenCounter) connect() (err error) {
 	c.catalog = newEmptyCatalog(c.ConfiguredLimit)
 	c.catalog.limits.lastFailures = nil // it would never shrink
 	c.catalog.sourceTopics = map[string]bool{}
-	c.catalog.trackReplays()
+	c.catalog.trackReplaysWithoutTimes()
 	c.partitions = map[dlqPartition]*followedPartition{}
 	c.open = map[groupPartition]*openLetters{}
 	c.isHidden = map[string]bool{}
@@ -467,9 +458,6 @@ func (c *OpenCounter) readNewHistory(ctx context.Context, topicID kadm.TopicID, 
 			entry.User = ""
 			if entry.Kind == history.Discarded {
 				entry.Note = ""
-			}
-			if entry.Kind == history.Replayed { // or each round would take memory for its time
-				entry.Value = 0
 			}
 			c.catalog.addHistoryEntry(entry)
 			hasNewEntries = true

@@ -71,16 +71,13 @@ func (r *redriver) startPacers(ctx context.Context, target *targetTopic, batch [
 		return false, nil
 	}
 
-	countCopies := func(partition int32, from int64) int64 {
-		return r.catalog.countCopies(topicPartition{topic: target.id, partition: partition}, from)
-	}
 	for _, group := range r.findShareGroupsOf(target, batch) {
 		switch {
 		case target.pacers[group] != nil:
 		case r.IsPaused != nil && r.IsPaused(ctx, group):
 			target.pacers[group] = &pace.Pacer{Obstacle: pace.Paused}
 		default:
-			target.pacers[group] = pace.Start(ctx, r.client, group, target.topic, countCopies)
+			target.pacers[group] = pace.Start(ctx, r.client, group, target.topic, r.newCopyCounter(target))
 			hasStarted = hasStarted || target.pacers[group].Obstacle == ""
 		}
 	}
@@ -90,6 +87,12 @@ func (r *redriver) startPacers(ctx context.Context, target *targetTopic, batch [
 
 	r.reportUnpacedGroups(target)
 	return hasStarted, nil
+}
+
+func (r *redriver) newCopyCounter(target *targetTopic) pace.CountCopies {
+	return func(partition int32, from int64) int64 {
+		return r.catalog.countCopies(topicPartition{topic: target.id, partition: partition}, from)
+	}
 }
 
 // findShareGroupsOf includes the groups of dead letters that the brokers do not list, since they may be hidden.

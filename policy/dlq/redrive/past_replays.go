@@ -15,6 +15,7 @@ type pastReplays struct {
 
 	occasions       []replayOccasion
 	occasionNumbers map[replayOccasion]uint32
+	skipsTimes      bool // each round would be an occasion
 }
 
 // replayOccasion has what many replays share, so that the index needs only a number for each.
@@ -38,7 +39,11 @@ func (p *pastReplays) addHistoryEntry(entry *history.Entry) {
 	}
 
 	key, state, _ := p.index.lookupState(entry)
-	state.value = p.numberOccasion(replayOccasion{user: entry.User, groups: entry.ForGroups, atMs: entry.Value})
+	occasion := replayOccasion{user: entry.User, groups: entry.ForGroups}
+	if !p.skipsTimes {
+		occasion.atMs = entry.Value
+	}
+	state.value = p.numberOccasion(occasion)
 	p.index.states[key] = state
 
 	if at, found := slices.BinarySearch(p.targets[entry.Topic], entry.Target); !found {
@@ -90,4 +95,20 @@ func timeFromHistory(ms int64) time.Time {
 		return at
 	}
 	return time.Time{}
+}
+
+// replayGrowth tells a reader that goes on for long when to begin anew. Rounds add replays for ever, while their
+// scheduler takes old ones out of the history.
+type replayGrowth struct {
+	first   int // replays after the history was first read
+	isKnown bool
+}
+
+func (g *replayGrowth) hasDoubled(c *catalog) bool {
+	const minReplays = 100_000
+	replays := len(c.replays.index.states)
+	if !g.isKnown {
+		*g = replayGrowth{first: replays, isKnown: true}
+	}
+	return replays > 2*g.first+minReplays
 }

@@ -3,13 +3,11 @@ package redrive
 import (
 	"cmp"
 	"context"
-	"errors"
 	"hash/maphash"
 	"maps"
 	"strings"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/ackproxy/ackproxy/internal/kafka/dlqname"
@@ -206,7 +204,7 @@ func (c *catalog) completeStates(ctx context.Context, client *kafkaread.Client) 
 		if err == nil {
 			err = spans.forEachRemainingRecord(ctx, client, c.addRoundOf, nil)
 		}
-		if err != nil && !IsTopicMissing(err) && !errors.Is(err, kerr.TopicAuthorizationFailed) {
+		if err != nil && !isMissingOrDenied(err) {
 			return err
 		}
 	}

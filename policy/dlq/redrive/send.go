@@ -145,6 +145,9 @@ func (r *redriver) planShipments(target *targetTopic, ends []int64, batch []*can
 		claim.Entry.Group = r.scope
 		claim.Entry.Value = r.Now().UnixMilli()
 		claim.Entry.User = r.User
+		if r.sendsRounds {
+			claim.Entry.Round = c.dead.roundOrigin()
+		}
 		claim.Entry.ForGroups = r.findServedGroups(c.dead)
 		s.Intent.Claims = append(s.Intent.Claims, claim)
 		s.Copies = append(s.Copies, c.copy)
@@ -252,7 +255,7 @@ func (r *redriver) buildResultEntries(s *shipment) (entries []history.Entry) {
 				Partition: s.Intent.Partition,
 				Offset:    offset,
 				Target:    hops,
-				User:      source.User,
+				Round:     source.Round,
 				Originals: history.Originals{Topic: source.Topic, TopicID: source.TopicID},
 			})
 		}

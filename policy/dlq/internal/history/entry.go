@@ -101,9 +101,14 @@ type Entry struct {
 	Claim string
 	// LeaderEpoch is for ClosedUntil, and shows whether the partition was truncated since. It may be empty.
 	LeaderEpoch string
+	// Round is set in the entries of a scheduler, which takes them back when their record is gone.
+	Round RoundOrigin
 	// IsTombstone says that the entry is taken back. Releases before 0.17.0 ignore that.
 	IsTombstone bool
 }
+
+// RoundOrigin says where the dead letters of a round are. The zero value stands for no round.
+type RoundOrigin struct{ DLQTopic, Group string }
 
 // GroupList has names of groups, with a zero byte between them.
 type GroupList string
@@ -126,6 +131,7 @@ const (
 	noteHeader   = "ackproxy.note"
 	groupsHeader = "ackproxy.groups"
 	claimHeader  = "ackproxy.claim"
+	roundHeader  = "ackproxy.round" // DLQ-TOPIC GROUP
 	epochHeader  = "ackproxy.leader_epoch"
 )
 
@@ -164,6 +170,10 @@ func (e *Entry) Record() *kgo.Record {
 	if e.Claim != "" {
 		record.Headers = append(record.Headers, kgo.RecordHeader{Key: claimHeader, Value: []byte(e.Claim)})
 	}
+	if e.Round.DLQTopic != "" {
+		origin := e.Round.DLQTopic + " " + e.Round.Group
+		record.Headers = append(record.Headers, kgo.RecordHeader{Key: roundHeader, Value: []byte(origin)})
+	}
 	if e.LeaderEpoch != "" {
 		record.Headers = append(record.Headers, kgo.RecordHeader{Key: epochHeader, Value: []byte(e.LeaderEpoch)})
 	}
@@ -193,6 +203,7 @@ func Parse(r *kgo.Record) (Entry, error) {
 		err4 = nil
 	}
 	maxDeliveryCount, _ := strconv.ParseInt(headerValue(r, countHeader), 10, 16) // 0 without the header
+	dlqTopic, group, _ := strings.Cut(headerValue(r, roundHeader), " ")
 	return Entry{
 		Kind:      Kind(fields[1]),
 		Topic:     fields[2],
@@ -213,6 +224,7 @@ func Parse(r *kgo.Record) (Entry, error) {
 		MaxDeliveryCount: int16(maxDeliveryCount),
 		Claim:            headerValue(r, claimHeader),
 		LeaderEpoch:      headerValue(r, epochHeader),
+		Round:            RoundOrigin{DLQTopic: dlqTopic, Group: group},
 		IsTombstone:      r.Value == nil,
 	}, cmp.Or(err1, err2, err3, err4)
 }

@@ -161,6 +161,9 @@ func window(before, now sample, members int, lock time.Duration) int64 {
 	return int64(members) + max(min(inQuarterLock, max(proven, ownBacklog)), 0)
 }
 
+// HasMembers reports whether a member subscribed to the topic at the latest look.
+func (p *Pacer) HasMembers() bool { return p.members > 0 }
+
 // Pause returns how long to wait before Room is worth another call.
 func (p *Pacer) Pause() time.Duration {
 	return min(max(time.Since(p.progressAt)/2, minPause), maxPause)
