@@ -5,6 +5,7 @@ import (
 	"flag"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strconv"
 	"sync"
 	"testing"
@@ -33,8 +34,9 @@ func TestEachFailedRecordIsUndecidedOrSettledOnce(t *testing.T) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			inVirtualTime(t, func(r *virtualRig) {
 				m := &mix{virtualRig: r, random: rand.New(rand.NewPCG(uint64(seed), 0)), accepted: map[int64]bool{}}
-				steps := []func(){m.fail, m.fail, m.redrive, m.redrive, m.redrive, m.discard, m.purge}
+				steps := []func(){m.fail, m.fail, m.sendRounds, m.redrive, m.redrive, m.redrive, m.discard, m.purge}
 				pauses := []time.Duration{0, 0, 5 * time.Millisecond, time.Second, 8 * time.Second}
+				r.pretendGroup()
 				m.fail()
 				for range 25 {
 					steps[m.random.IntN(len(steps))]()
@@ -45,7 +47,7 @@ func TestEachFailedRecordIsUndecidedOrSettledOnce(t *testing.T) {
 
 				time.Sleep(time.Minute)
 				o := r.options()
-				o.Include = []string{causeDeliveryLimit}
+				o.Include = []string{causeDeliveryLimit, IncludeScheduled}
 				if result, err := Run(r.t.Context(), o); err != nil || result.Unsettled() != 0 {
 					r.t.Fatalf("the last redrive: got %+v, %v", result, err)
 				}
@@ -61,13 +63,20 @@ func (m *mix) fail() {
 		offset := m.failed
 		m.failed++
 		isUncertain := m.random.IntN(8) == 0
+		isScheduled := m.random.IntN(3) == 0
+		delay := []time.Duration{0, 10 * time.Second, time.Hour}[m.random.IntN(3)]
 		add := func(change func(*letter.Letter)) {
-			records = append(records, dead(offset, func(l *letter.Letter) {
+			describe := func(l *letter.Letter) {
 				l.TopicID = codec.UUID(m.cluster.TopicInfo("orders").TopicID)
 				l.LimitUnknown = isUncertain
 				l.DeliveryCount = 2
 				change(l)
-			}))
+			}
+			if isScheduled {
+				records = append(records, m.scheduled(offset, delay, describe))
+			} else {
+				records = append(records, dead(offset, describe))
+			}
 		}
 
 		add(func(*letter.Letter) {})
@@ -120,11 +129,23 @@ func (m *mix) commandContext() context.Context {
 func (m *mix) redrive() {
 	o := Options{Topic: "dlq.orders", Filter: m.randomFilter(), BatchRecords: 1 + m.random.IntN(3)}
 	o.To = []string{"", "", "retry"}[m.random.IntN(3)]
+	o.Include = [][]string{nil, {IncludeScheduled}}[m.random.IntN(2)]
 	o.Limit = []int{0, 0, 7}[m.random.IntN(3)]
 	o.Rate = []int{0, 5}[m.random.IntN(2)]
 	m.spawn(func(client []kgo.Opt) {
 		o.Client = client
 		_, _ = Run(m.commandContext(), o)
+	})
+}
+
+func (m *mix) sendRounds() {
+	o := m.schedulerOptions("orders")
+	o.Name = strconv.Itoa(m.random.IntN(2)) // some are rivals
+	m.spawn(func(client []kgo.Opt) {
+		o.Client = client
+		ctx, cancel := context.WithTimeout(m.t.Context(), time.Minute)
+		defer cancel()
+		_ = RunScheduler(ctx, o)
 	})
 }
 
@@ -154,9 +175,13 @@ func (m *mix) checkRecords(isAllSettled bool) {
 		discarded[replay.Offset] = discarded[replay.Offset] || replay.DiscardedFor != ""
 	}, func(string) {}))
 
+	if c := m.recordCounts(); c.Failed != c.Open+c.Unconfirmed+c.Scheduled+c.Replayed+c.Discarded+c.Accepted || c.Failed != len(m.states()) {
+		m.t.Errorf("got %+v, want the sum of %d records", c, len(m.states()))
+	}
+
 	states := m.states()
 	for offset := range int64(m.failed) {
-		isUndecided := states[offset] == stateOpen || states[offset] == stateUnconfirmed
+		isUndecided := slices.Contains([]string{stateOpen, stateUnconfirmed, stateScheduled}, states[offset])
 		switch {
 		case copies[offset] > 1, copies[offset] == 1 && m.accepted[offset]:
 			m.t.Errorf("record %d was replayed %d times (accepted: %v)", offset, copies[offset], m.accepted[offset])

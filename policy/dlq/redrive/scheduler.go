@@ -1,6 +1,7 @@
 package redrive
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -115,7 +116,7 @@ func (s *scheduler) loadHistory(ctx context.Context) (err error) {
 
 // step does what is due, and returns when there is more to do.
 func (s *scheduler) step(ctx context.Context) (wakeAt time.Time, err error) {
-	pollInterval := min(max(s.options.ShortestDelay/3, minPollInterval), maxPollInterval)
+	pollInterval := cmp.Or(s.options.pollInterval, min(max(s.options.ShortestDelay/3, minPollInterval), maxPollInterval))
 	if time.Since(s.listedAt) >= 2*pollInterval {
 		if err := s.listScheduledTopics(ctx); err != nil {
 			return time.Time{}, err

@@ -42,4 +42,6 @@ type SchedulerOptions struct {
 	ConfiguredLimit ConfiguredLimit                              // may be nil
 	IsPaused        func(ctx context.Context, group string) bool // may be nil
 	Log             *zerolog.Logger                              // may be nil
+
+	pollInterval time.Duration // for tests; 0: it follows from ShortestDelay
 }
