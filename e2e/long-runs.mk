@@ -12,7 +12,7 @@
 # Of the checks that mostly wait, it runs four side by side, and then two of the busy ones, each list in its order: the
 # longest first. Any other check runs alone. That is the place for one that fills the machine, because others have deadlines.
 WAITING = k8s-pods rules logins slow-brokers long-outage slow-dns keycloak withhold advice quiet
-BUSY = audit-truth frameworks k8s-api fleet chaos-fixtures chaos-spring simulation memory-limit \
+BUSY = audit-truth retries frameworks k8s-api fleet chaos-fixtures chaos-spring simulation memory-limit \
   redrive crash chaos-runs restart incidents audit-faults machine-faults plugin-kill topic-names test-opensearch
 RUNS ?= 100
 
@@ -98,12 +98,16 @@ chaos-fixtures: ## check: run the pytest and JUnit examples of "chaos serve" wit
 	E2E_ALL_EXAMPLES=1 go test -v -count 1 -timeout 60m -run TestChaosServe ./e2e
 
 ##@ Long runs: dead letters and disks
-.PHONY: crash redrive machine-faults long-outage memory-limit
+.PHONY: crash redrive retries machine-faults long-outage memory-limit
 
 BROKER ?= kfake
 crash.release = RUNS=30
 crash: ## check: kill ackproxy RUNS times (100), look for missing dead letters, and return them; BROKER=kafka uses a real broker
 	go run ./e2e/run crash -runs $(RUNS) -broker $(BROKER)
+
+retries: ## check: take Java, Spring and librdkafka through an outage of five minutes with kills, and simulate a year of rounds (20 minutes)
+	.ci/once go test -tags frameworks -v -count 1 -timeout 40m -run TestJobsOutlastAnOutage ./e2e/retries
+	.ci/once go test -tags simulation -v -count 1 -timeout 60m -run TestJobsFinishOnce ./policy/dlq/redrive
 
 redrive.release = RUNS=40 FREEZES=12
 redrive: FREEZES = 30
@@ -171,7 +175,7 @@ rejudge: ## tool: judge the runs again that a failed simulation has saved; SAVED
 	go test -vet=off -count 1 ./cmd/ackproxy/internal/simulation -run TestSavedRuns -saved '$(abspath $(SAVED))/*'
 
 ##@ Benchmarks
-.PHONY: bench dlq-defaults redrive-scale dlq-scale bench-fleet bench-auditor
+.PHONY: bench dlq-defaults redrive-scale dlq-scale retry-scale bench-fleet bench-auditor
 
 bench: ## measurement: compare ackproxy with other proxies (15 minutes); BENCH has other arguments for go run ./bench
 	-go run ./bench install
@@ -182,6 +186,9 @@ dlq-defaults: ## measurement: count lost records and needless dead letters of he
 
 redrive-scale: ## measurement: measure time and memory of a redrive of 100,000 and 1,000,000 dead letters, of scattered offsets, and the cost of small batches (5 minutes)
 	go test -timeout 30m -run '^$$' -bench Redrive -benchtime 1x ./e2e
+
+retry-scale: ## measurement: measure how late rounds arrive, 100,000 that are due at once, and a scheduler with 1,000,000 waiting (10 minutes)
+	go test -tags frameworks -timeout 60m -run '^$$' -bench Scheduler -benchtime 1x ./e2e/retries
 
 dlq-scale: ## measurement: measure the dlq commands with 100,000 and 1,000,000 dead letters, of which 100 are open, beside a bare reader (10 minutes, 3 GB)
 	go test -timeout 60m -run '^$$' -bench Commands -benchtime 1x ./e2e/dlqscale

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ackproxy/ackproxy/policy/dlq/internal/history"
 )
@@ -16,7 +17,7 @@ func TestHistoryKeepsARoundWhileItsRecordCouldBeReplayed(t *testing.T) {
 		for range 15 {
 			put(r.t, r.client, &kgo.Record{Topic: "orders", Timestamp: time.Now().Add(100 * day)})
 		}
-		r.cluster.SetGroupConfigs("billing", map[string]string{brokerDLQKey: "broker-letters"})
+		r.giveGroupsABrokerDLQ("broker-letters")
 
 		// Offset 0 is gone with all its letters. 3 and 6 have one, 9 was replayed by a person, and 12 is in its topic.
 		put(r.t, r.client, brokerLetterIn("broker-letters", 3), brokerLetterIn("dlq.kept", 6))
@@ -49,5 +50,20 @@ func TestHistoryKeepsARoundWhileItsRecordCouldBeReplayed(t *testing.T) {
 				r.t.Fatalf("got the tombstones %+v, want %d, for offset 0", tombstones, want.tombstones)
 			}
 		}
+	})
+}
+
+// giveGroupsABrokerDLQ responds in place of kfake, which does not know the setting.
+func (r *virtualRig) giveGroupsABrokerDLQ(topic string) {
+	r.cluster.ControlKey(kmsg.DescribeConfigs.Int16(), func(request kmsg.Request) (kmsg.Response, error, bool) {
+		r.cluster.KeepControl()
+		resource := request.(*kmsg.DescribeConfigsRequest).Resources[0]
+		response := request.ResponseKind().(*kmsg.DescribeConfigsResponse)
+		response.Resources = []kmsg.DescribeConfigsResponseResource{{
+			ResourceType: resource.ResourceType,
+			ResourceName: resource.ResourceName,
+			Configs:      []kmsg.DescribeConfigsResponseResourceConfig{{Name: brokerDLQKey, Value: &topic}},
+		}}
+		return response, nil, resource.ResourceType == kmsg.ConfigResourceTypeGroupConfig
 	})
 }
