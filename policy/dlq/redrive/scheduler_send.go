@@ -236,6 +236,9 @@ func (s *scheduler) parseDueLetter(route *activeRoute, fetched *kgo.Record) *dea
 
 func (s *scheduler) replay(ctx context.Context, batch []dueLetter) error {
 	r := s.run
+	for _, due := range batch { // their topic may have been too new when they were first read
+		r.catalog.limits.addLetter(due.dead, true)
+	}
 	if _, err := r.catalog.limits.readFromBrokers(ctx, r.client.Client); err != nil || len(batch) == 0 {
 		return err
 	}
