@@ -16,6 +16,7 @@ import (
 // A signal during the drain stops everything at once; then atOnce is true.
 func (a *App) Drain(signals <-chan os.Signal) (atOnce bool) {
 	a.draining.Store(true)
+	a.stopSchedulers() // so that a replica takes over during drain.delay
 	a.ChaosOff("ackproxy stops")
 	backoff.SkipAllBackoffs()
 
@@ -59,6 +60,7 @@ func (a *App) Drain(signals <-chan os.Signal) (atOnce bool) {
 // their audit events. It stops waiting for clients when ctx ends. An error means that an audit log is incomplete.
 func (a *App) Stop(ctx context.Context) error {
 	defer a.watchdog.Stop()
+	a.stopSchedulers()
 	draining, cancel := a.withShutdownDeadline(ctx, a.deadlines.connections)
 	defer cancel()
 
