@@ -14,12 +14,7 @@ import (
 // templates of topic names, it checks the matching topics that exist. Errors are joined in err. notes say what could
 // not be checked. All of them are *policy.ConfigError.
 func (c *Config) Check(ctx context.Context) (notes []error, err error) {
-	plan := topics.Plan{
-		Config:            c.topicsConfig(),
-		OmitPayload:       c.OmitPayload,
-		IsCreateDefault:   c.defaultCreate,
-		IsDeadLetterTopic: c.isDeadLetterTopic,
-	}
+	plan := c.newCheckPlan()
 	if c.Source != nil {
 		plan.Source = &topics.Cluster{Key: "source", Options: c.Source.Options}
 	}
@@ -36,6 +31,17 @@ func (c *Config) Check(ctx context.Context) (notes []error, err error) {
 	}
 
 	return topics.Check(ctx, plan)
+}
+
+// newCheckPlan returns a plan without clusters.
+func (c *Config) newCheckPlan() topics.Plan {
+	return topics.Plan{
+		Config:            c.topicsConfig(),
+		OmitPayload:       c.OmitPayload,
+		IsCreateDefault:   c.defaultCreate,
+		IsDeadLetterTopic: c.isDeadLetterTopic,
+		IsRetryTopic:      c.isRetryTopic,
+	}
 }
 
 // topicTemplatesByKey returns the names and templates of the dead-letter topics in a cluster, by their keys in the

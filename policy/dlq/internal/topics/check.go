@@ -28,6 +28,7 @@ type Plan struct {
 	OmitPayload       bool // dead letters are small, whatever the size of their records
 	IsCreateDefault   bool // the user has not chosen Create, and may lack the permission
 	IsDeadLetterTopic func(topic string) bool
+	IsRetryTopic      func(topic string) bool
 }
 
 // Cluster is a cluster to check.

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ackproxy/ackproxy/internal/auditformat/audittopic"
+	"github.com/ackproxy/ackproxy/internal/kafka/dlqname"
 	"github.com/ackproxy/ackproxy/internal/kafka/kafkaclient"
 	"github.com/ackproxy/ackproxy/internal/settings/pattern"
 	"github.com/ackproxy/ackproxy/policy/dlq/internal/history"
@@ -19,19 +20,10 @@ const topicPlaceholder, groupPlaceholder = "{topic}", "{group}"
 
 // checkSourceBatchSizes reads how large the records of the source topics can be.
 func (c *checker) checkSourceBatchSizes(ctx context.Context, topics []kmsg.MetadataResponseTopic) {
-	var names, large []string
-	isAuditTopic := findAuditTopics(topics)
-	for i := range topics {
-		t := &topics[i]
-		isUserTopic := t.Topic != nil && !t.IsInternal && *t.Topic != history.Topic && !isAuditTopic[*t.Topic]
-		if isUserTopic && !c.plan.IsDeadLetterTopic(*t.Topic) {
-			names = append(names, *t.Topic)
-		}
-	}
-
-	c.sourceTopics = names
+	var large []string
+	c.sourceTopics = c.findSourceTopics(topics)
 	c.maxBatchBytes = map[string]int64{}
-	byTopic, _ := readSettings(ctx, c.client, names...) // optional
+	byTopic, _ := readSettings(ctx, c.client, c.sourceTopics...) // optional
 	for name, settings := range byTopic {
 		c.maxBatchBytes[name], _ = settings.number(keyMaxMessage)
 		if c.maxBatchBytes[name] > c.plan.MaxRecord {
@@ -43,6 +35,26 @@ func (c *checker) checkSourceBatchSizes(ctx context.Context, topics []kmsg.Metad
 		c.addNote("max_record",
 			"is below the "+keyMaxMessage+" of "+abbreviateNames(large)+", so the largest records cannot be kept")
 	}
+}
+
+// findSourceTopics returns the topics that would get a DLQ topic of their own, sorted.
+func (c *checker) findSourceTopics(topics []kmsg.MetadataResponseTopic) (names []string) {
+	isAuditTopic := findAuditTopics(topics)
+	for i := range topics {
+		if topics[i].Topic == nil || topics[i].IsInternal {
+			continue
+		}
+
+		name := *topics[i].Topic
+		_, isScheduled := dlqname.CutScheduled(name)
+		isOwnTopic := name == history.Topic || isAuditTopic[name] || isScheduled
+		if !isOwnTopic && !c.plan.IsDeadLetterTopic(name) && !c.plan.IsRetryTopic(name) {
+			names = append(names, name)
+		}
+	}
+
+	slices.Sort(names)
+	return names
 }
 
 // findAuditTopics returns the audit topics and their indexes. It knows them as pairs, because other proxies may write
