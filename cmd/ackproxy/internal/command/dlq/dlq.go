@@ -49,6 +49,7 @@ prints the next command.` + clusterHelp,
 	}
 
 	cmd.AddCommand(newInspectCmd(), newShowCmd(), newDiscardCmd(), newRedriveCmd(), newPurgeCmd(), newRefusedCmd())
+	cmd.AddCommand(newSchedulerCmd())
 	return cmd
 }
 
