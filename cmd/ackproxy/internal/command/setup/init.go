@@ -16,6 +16,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/kafka/kafkaclient"
 	"github.com/ackproxy/ackproxy/internal/kafka/kafkaclient/clientprops"
 	"github.com/ackproxy/ackproxy/internal/util/files"
+	"github.com/ackproxy/ackproxy/policy/dlq"
 )
 
 const (
@@ -38,6 +39,11 @@ policies:
   - name: dlq                  # keeps failed records in dlq.TOPIC
     builtin: dlq
 `
+
+	retrySettings = `    config:
+      retry:                   # a job whose last delivery attempt is released runs again, for four days
+        to: %s
+`
 )
 
 // NewInit returns the command "init".
@@ -52,6 +58,9 @@ and the next commands. The configuration refers to the properties file, and cont
 The command overwrites nothing, and does not connect to Kafka. An existing rules.yaml stays in use.
 --topic and --group only complete the printed commands: the proxy serves all topics and groups.
 
+With --retry, failed jobs run again by themselves. Write source if only one group reads each topic.
+Otherwise write a topic such as retry.{group}.{topic}, to which the group then subscribes too.
+
 Exit codes:
   0  the files were written
   1  ackproxy.yaml exists, or a file cannot be written
@@ -64,6 +73,8 @@ Exit codes:
 
 	cli.AddKafkaFlags(cmd)
 	names.addFlags(cmd)
+	cmd.Flags().StringSliceVar(&names.retryTargets, "retry", nil,
+		"retry failed jobs, and send them to source, or to a `TOPIC` such as retry.{group}.{topic}")
 	return cmd
 }
 
@@ -80,6 +91,11 @@ func runInit(cmd *cobra.Command, names scope) error {
 		return err
 	}
 
+	retry, err := retryYAML(cmd, names.retryTargets, upstream)
+	if err != nil {
+		return err
+	}
+
 	cluster := kafkaclient.Cluster{}.Resolve(upstream.Client())
 	listen := "127.0.0.1:19092"
 	if kafkaclient.SharesAddress(cluster.Bootstrap, []string{listen}) { // usual for a broker in Docker Compose
@@ -87,7 +103,7 @@ func runInit(cmd *cobra.Command, names scope) error {
 	}
 
 	const header = "# Start the proxy in this directory: ackproxy run -c ackproxy.yaml\n"
-	err = createNewFile(configFile, header+connection+fmt.Sprintf(commonSettings, listen))
+	err = createNewFile(configFile, header+connection+fmt.Sprintf(commonSettings, listen)+retry)
 	if errors.Is(err, fs.ErrExist) {
 		err = fmt.Errorf("%s exists, so nothing was written (use that file, or run init in another directory)",
 			configFile)
@@ -149,6 +165,23 @@ func connectionYAML(cmd *cobra.Command, upstream *config.Upstream) (text string,
 		text += "  tls: {enabled: true}\n"
 	}
 	return text, nil
+}
+
+// retryYAML returns the settings of the dlq policy for --retry, or "" without that flag.
+func retryYAML(cmd *cobra.Command, targets []string, upstream *config.Upstream) (string, error) {
+	if !cmd.Flags().Changed("retry") {
+		return "", nil
+	}
+	if len(targets) != 1 {
+		return "", cli.UsageErrorf("--retry takes one value (write source, or retry.{group}.{topic})")
+	}
+
+	to := quoteYAML(targets[0])
+	_, err := dlq.ParseWithUpstream([]byte("retry: {to: "+to+"}"), upstream.AnonymousClient())
+	if mistakes := config.SplitConfigErrors(err); len(mistakes) > 0 {
+		return "", cli.UsageErrorf("--retry: %v", mistakes[0])
+	}
+	return fmt.Sprintf(retrySettings, to), nil
 }
 
 // quoteYAML also keeps the configuration from expanding ${NAME}.

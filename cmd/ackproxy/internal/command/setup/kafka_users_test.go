@@ -33,6 +33,9 @@ func TestKafkaUsersHaveTheACLsOfTheirRoles(t *testing.T) {
 		"topic": "topic", "group": "group", "cluster": "cluster", "transactionalId": "transactional-id",
 	}
 	for _, role := range roles {
+		if role == roleScheduler {
+			example.retryTargets = []string{"source"}
+		}
 		var user struct {
 			Metadata struct{ Name string }
 			Spec     struct {

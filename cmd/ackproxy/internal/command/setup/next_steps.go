@@ -19,8 +19,12 @@ func printNextSteps(w io.Writer, listen, properties string, cluster kafkaclient.
 	if kafkaclient.UsesIAM(cluster) {
 		step("Give the proxy's IAM identity its policy:", `see "Amazon MSK with IAM" in docs/reference/permissions.md`)
 	} else if kafkaclient.HasCredentials(cluster) {
+		commands := []string{aclsCommand(roleProxy, properties, cluster, names)}
+		if len(names.retryTargets) > 0 {
+			commands = append(commands, aclsCommand(roleScheduler, properties, cluster, names))
+		}
 		step("If the cluster has ACLs, print the proxy's ACLs for an administrator. A replay needs --role operator:",
-			aclsCommand(properties, cluster, names))
+			commands...)
 	}
 	if kafkaclient.UsesOAuth(cluster) {
 		fmt.Fprintln(w, "NAME is usually the token's sub, and not the client id. The next command prints it.")
@@ -41,6 +45,13 @@ func printNextSteps(w io.Writer, listen, properties string, cluster kafkaclient.
 			clientprops.IAMOverOAuthBearer()...)
 	}
 	fmt.Fprintln(w, "A consumer can reject records only with share.acknowledgement.mode=explicit.")
+	if len(names.retryTargets) > 0 {
+		fmt.Fprintln(w, "It must release a job that is to be retried, and reject one that is invalid.")
+	}
+	if retryTopics := names.withPlaceholders().retryTopics(); len(retryTopics) > 0 {
+		step("Set share.auto.offset.reset=earliest for the group, and subscribe its consumers to these topics too:",
+			retryTopics...)
+	}
 
 	report := []string{"report", "-c", configFile}
 	if isSingleLiteralName(names.groups) {
@@ -60,7 +71,8 @@ func isSingleLiteralName(names []string) bool {
 
 // aclsCommand has placeholders in capitals for what is not known. Only the brokers know the principal
 // of a certificate or a token.
-func aclsCommand(properties string, cluster kafkaclient.Cluster, names scope) string {
+func aclsCommand(role, properties string, cluster kafkaclient.Cluster, names scope) string {
+	names = names.withPlaceholders()
 	user := "NAME"
 	if cluster.SASL != nil && cluster.SASL.Username != "" {
 		user = cluster.SASL.Username
@@ -72,19 +84,28 @@ func aclsCommand(properties string, cluster kafkaclient.Cluster, names scope) st
 		brokers = suggest.Flag("--bootstrap-server", strings.Join(cluster.Bootstrap, ","))
 	}
 	return suggest.Command(slices.Concat(
-		[]string{"acls", "--role", roleProxy, "--principal", "User:" + user},
+		[]string{"acls", "--role", role, "--principal", "User:" + user},
 		repeatFlag("topic", names.topics),
 		repeatFlag("group", names.groups),
+		repeatFlag("retry", names.retryTargets),
 		brokers,
 		suggest.Flag("--user-config", properties),
 		[]string{"--command-config", "admin.properties"},
 	)...)
 }
 
-func repeatFlag(name string, values []string) (words []string) {
-	if len(values) == 0 {
-		values = []string{strings.ToUpper(name)}
+// withPlaceholders stands in for the names that the user has not given.
+func (s scope) withPlaceholders() scope {
+	if len(s.topics) == 0 {
+		s.topics = []string{"TOPIC"}
 	}
+	if len(s.groups) == 0 {
+		s.groups = []string{"GROUP"}
+	}
+	return s
+}
+
+func repeatFlag(name string, values []string) (words []string) {
 	for _, value := range values {
 		words = append(words, suggest.Flag("--"+name, value)...)
 	}

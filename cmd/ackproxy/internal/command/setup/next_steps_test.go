@@ -9,7 +9,7 @@ import (
 
 func TestPrincipalOfATokenIsAPlaceholder(t *testing.T) {
 	cluster := kafkaclient.Cluster{SASL: &kafkaclient.SASL{Mechanism: "OAUTHBEARER"}}
-	if got := aclsCommand("client.properties", cluster, scope{}); !strings.Contains(got, "--principal User:NAME ") {
+	if got := aclsCommand(roleProxy, "client.properties", cluster, scope{}); !strings.Contains(got, "--principal User:NAME ") {
 		t.Errorf("got %q, want the principal User:NAME", got)
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
+	"github.com/ackproxy/ackproxy/internal/kafka/dlqname"
 	"github.com/ackproxy/ackproxy/internal/kafka/kafkaclient"
 )
 
@@ -73,7 +74,7 @@ func (o *aclOptions) findOpenResources(cmd *cobra.Command, grants []grant) (open
 
 // isDLQOfProtectedTopic reports whether a resource gets the dead letters of a topic that is not open.
 func (o *aclOptions) isDLQOfProtectedTopic(r resource, open []resource) bool {
-	if r.resourceType != "topic" || !slices.Contains(o.dlqTopics, r.name) {
+	if r.resourceType != "topic" || !slices.Contains(o.deadLetterTopics(), r.name) {
 		return false
 	}
 
@@ -85,6 +86,7 @@ func (o *aclOptions) isDLQOfProtectedTopic(r resource, open []resource) bool {
 }
 
 func (o *aclOptions) sourceOfDLQ(name string) (source string, isNamedAfterSource bool) {
+	name = strings.TrimPrefix(name, dlqname.ScheduledPrefix)
 	source, hasPrefix := strings.CutPrefix(name, defaultDLQPrefix)
 	return source, hasPrefix && slices.Contains(o.topics, source)
 }
@@ -154,7 +156,16 @@ func (o *aclOptions) explainOpenResources(cmd *cobra.Command, open []resource) {
 		}
 	}
 
-	requested := slices.Concat(o.topics, o.dlqTopics, o.groups)
+	isOpen := func(topic string) bool { return slices.Contains(open, resource{resourceType: "topic", name: topic}) }
+	hasProtectedSource := slices.ContainsFunc(o.topics, func(topic string) bool { return !isOpen(topic) })
+	for _, topic := range o.retryTopics() {
+		if hasProtectedSource && isOpen(topic) {
+			cmd.PrintErrf("warning: a source topic has ACLs, but everyone can read and write jobs in the retry topic %q "+
+				"(give the consumers Read on it, and run this command again for each role)\n", topic)
+		}
+	}
+
+	requested := slices.Concat(o.consumedTopics(), o.deadLetterTopics(), o.groups)
 	for _, r := range open {
 		if strings.HasSuffix(r.name, "*") && slices.Contains(requested, r.name) {
 			cmd.PrintErrf("warning: the %s does not cover names that have ACLs of their own (list these names too)\n", r)

@@ -2,23 +2,29 @@ package setup
 
 import (
 	"fmt"
+	"slices"
 	"strings"
+
+	"github.com/ackproxy/ackproxy/policy/dlq"
 )
 
 const (
-	roleProxy    = "proxy"
-	roleReader   = "reader"
-	roleOperator = "operator"
+	roleProxy     = "proxy"
+	roleReader    = "reader"
+	roleOperator  = "operator"
+	roleScheduler = "scheduler"
 
-	historyTopic  = "ackproxy-redrive.history"
-	redrivePrefix = "ackproxy-redrive."
+	historyTopic    = "ackproxy-redrive.history"
+	redrivePrefix   = "ackproxy-redrive."
+	schedulerPrefix = redrivePrefix + "scheduler."
 )
 
-var roles = []string{roleProxy, roleReader, roleOperator}
+var roles = []string{roleProxy, roleReader, roleOperator, roleScheduler}
 
 // scope has the names that a principal works with. A name that ends with * is a prefix.
 type scope struct {
 	topics, groups, dlqTopics []string
+	retryTargets              []string // values of the setting retry.to
 	auditTopic                string
 	writesHistory             bool
 	readsDeadLetters          bool
@@ -38,6 +44,9 @@ func (s scope) grantsForRole(role string) []grant {
 	audit := []string{s.auditTopic, s.auditTopic + ".index"}
 	history := []string{historyTopic}
 	redrives := []string{redrivePrefix + "*"}
+	schedulers := []string{schedulerPrefix + "*"}
+	consumed := s.consumedTopics()
+	deadLetters := s.deadLetterTopics()
 
 	var all []grant
 	allow := func(operations, resourceType string, names []string, purpose string) {
@@ -46,31 +55,46 @@ func (s scope) grantsForRole(role string) []grant {
 	switch role {
 	case roleProxy:
 		allow("Create Write DescribeConfigs", "topic", audit, "write audit events")
-		allow("Read DescribeConfigs", "topic", s.topics, "read rejected records again")
-		allow("Create Write Read DescribeConfigs", "topic", s.dlqTopics, "write and view its own dead letters")
+		allow("Read DescribeConfigs", "topic", consumed, "read rejected records again")
+		allow("Create Write Read DescribeConfigs", "topic", deadLetters, "write and view its own dead letters")
 		if s.writesHistory {
 			allow("Create Write", "topic", history, "with --write-history: record Accepts that follow a dead letter")
 		}
 	case roleReader:
 		allow("Read", "topic", audit, "read audit events")
-		allow("Describe DescribeConfigs", "topic", s.topics, "see offsets and settings, but no records")
+		allow("Describe DescribeConfigs", "topic", consumed, "see offsets and settings, but no records")
 		allow("Read", "topic", history, "see which records were replayed")
 		if s.readsDeadLetters {
-			allow("Read", "topic", s.dlqTopics, "with --read-dead-letters: count open dead letters, which have payloads")
+			allow("Read", "topic", deadLetters, "with --read-dead-letters: count open dead letters, which have payloads")
 		}
 	case roleOperator:
 		allow("Read", "topic", audit, "read audit events")
-		allow("Read Write DescribeConfigs", "topic", s.topics, "search and replay records")
-		allow("Read DescribeConfigs", "topic", s.dlqTopics, "view dead letters")
+		allow("Read Write DescribeConfigs", "topic", consumed, "search and replay records")
+		allow("Read DescribeConfigs", "topic", deadLetters, "view dead letters")
 		if s.purges {
-			allow("Write Delete", "topic", s.dlqTopics, "with --purge: delete dead letters for good")
+			allow("Write Delete", "topic", deadLetters, "with --purge: delete dead letters for good")
 		}
 		allow("Create Write Read DescribeConfigs", "topic", history, "record replays and discards")
 		allow("Write", "transactional-id", redrives, "decide between concurrent redrives")
 		allow("Describe", "group", []string{"*"}, "pace a replay, and keep it from repeating the work of other groups")
+	case roleScheduler:
+		allow("Read Delete", "topic", s.scheduledTopics(), "read the jobs that wait, and delete closed rounds")
+		allow("Read", "topic", s.dlqTopics, "see which records still have a dead letter")
+		allow("Describe", "topic", s.topics, "see the progress of the groups")
+		if slices.Contains(s.retryTargets, dlq.RetryToSource) {
+			allow("Read Write DescribeConfigs", "topic", s.topics, "with --retry source: send jobs again")
+		}
+		if retryTopics := s.retryTopics(); len(retryTopics) > 0 {
+			allow("Create Read Write DescribeConfigs", "topic", retryTopics, "with a retry topic: send jobs again")
+		}
+		allow("Create Write Read DescribeConfigs", "topic", history, "record each round")
+		allow("Write", "transactional-id", schedulers, "decide between concurrent schedulers and redrives")
+		allow("Read", "group", schedulers, "elect one scheduler")
+		allow("Describe", "group", []string{"*"}, "keep a round from repeating the work of other groups")
+		allow("Describe", "cluster", nil, "list all groups")
 	}
 
-	if role != roleProxy {
+	if role == roleReader || role == roleOperator {
 		allow("Describe DescribeConfigs", "topic", []string{"__share_group_state"},
 			"check that the brokers can store acknowledgements")
 	}
@@ -95,6 +119,9 @@ func RoleTables() string {
 
 	var page strings.Builder
 	for _, role := range roles {
+		if role == roleScheduler {
+			example.retryTargets = []string{dlq.RetryToSource, "retry.{group}.{topic}"}
+		}
 		fmt.Fprintf(&page, "\n### The %s role\n\n| Resource | Operations | Purpose |\n|---|---|---|\n", role)
 		for _, g := range example.grantsForRole(role) {
 			resource := g.resourceType
@@ -131,6 +158,10 @@ func KafkaUserExamples() string {
 
 	var users []string
 	for _, role := range roles {
+		if role == roleScheduler {
+			example.retryTargets = []string{dlq.RetryToSource}
+		}
+
 		var user strings.Builder
 		fmt.Fprintf(&user, kafkaUserHead, role)
 		for _, g := range example.grantsForRole(role) {
