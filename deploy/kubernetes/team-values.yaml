@@ -4,6 +4,7 @@ injectByLabel: false
 live: {enabled: false}
 monitoring: {enabled: false}
 preflight: {enabled: false}
+scheduler: {enabled: false} # the platform's release has it
 operator:
   enabled: true
   kafkaClient: {secret: ackproxy-operator} # in the team's namespace, with the team's own Kafka user

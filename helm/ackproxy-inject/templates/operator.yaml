@@ -2,50 +2,22 @@
 {{- if $operator.enabled }}
 {{- $live := .Values.live | default dict }}
 {{- $audit := .Values.audit | default dict }}
-{{- $secret := ($operator.kafkaClient).secret }}
-{{- $audience := ($operator.kafkaClient).tokenAudience }}
-{{- $others := list (.Values.kafkaClient).secret ($live.kafkaClient).secret $live.secret $audit.secret (.Values.deadLetters).secret }}
-{{- range .Values.envFrom }}{{ $others = append $others (.secretRef).name }}{{ end }}
-{{- if and $secret (has $secret $others) }}
-{{- fail "operator.kafkaClient.secret is also given to the sidecars or the web UI: create a Secret for the operator alone" }}
-{{- end }}
-{{- if and $operator.secret (has $operator.secret $others) }}
-{{- fail "operator.secret is also given to the sidecars or the web UI: create a Secret for the operator alone" }}
-{{- end }}
-{{- if and $audience (has ($operator.serviceAccountName | default "default") (list "default" $live.serviceAccountName)) }}
-{{- fail "operator.kafkaClient.tokenAudience would give the operator's ACLs to other pods: set operator.serviceAccountName to a service account that no other pod uses" }}
-{{- end }}
-{{- $ca := include "inject.ca" (dict "ca" $operator.ca "optional" true) | fromJson }}
-{{- $own := merge (deepCopy ($operator.cluster | default dict)) (and $ca (dict "tls" (dict "ca" $ca.path))) }}
-{{- include "inject.checkIdentity" (dict "settings" $own "audience" $audience "at" "operator.kafkaClient") }}
-{{- /* Released values may have a username without a Secret, so only operator.secret turns on its checks. */}}
-{{- if $operator.secret }}
-{{- $own = (include "inject.withSecret" (dict "settings" (dict "cluster" $own) "secret" $operator.secret "dir" "/secrets/operator/" "at" "operator" "cluster" "operator.cluster") | fromJson).cluster }}
-{{- end }}
-{{- /* The volumes are optional, because a pod that waits for a volume does not say so in its status. The command names what is missing. */}}
-{{- $mounts := dict }}
-{{- with $ca }}{{ $_ := set $mounts .path (printf "%s %s/%s" .kind $.Release.Namespace .name) }}{{ end }}
-{{- range regexFindAll `/secrets/operator/[^"]+` (toJson $own) -1 }}
-{{- if not $operator.secret }}{{ fail "operator.cluster needs a password or other files: set operator.secret" }}{{ end }}
-{{- $_ := set $mounts . (printf "Secret %s/%s" $.Release.Namespace $operator.secret) }}
-{{- end }}
+{{- $user := include "inject.privileged" (dict "root" . "at" "operator") | fromJson }}
+{{- $secret := $user.properties }}
+{{- $own := $user.cluster }}
 {{- $auditCluster := merge (deepCopy $own) (pick ($live.cluster | default dict) "bootstrap") (pick ($audit.cluster | default dict) "bootstrap") }}
 {{- if not (or $secret $auditCluster.bootstrap) }}
 {{- fail "operator.enabled needs the brokers: set operator.kafkaClient.secret or operator.cluster.bootstrap" }}
 {{- end }}
 {{- $topic := $audit.topic | default "ackproxy.audit" }}
-{{- /* The commands need the names and the brokers of the DLQ topics, but never the sidecars' credentials. */}}
 {{- $dlqValues := (.Values.deadLetters).config | default dict }}
-{{- $dlq := pick $dlqValues "topic" "allowed_prefix" "rules" }}
-{{- with $dlqValues.clusters }}
-{{- $clusters := dict }}
-{{- range $name, $cluster := . }}
-{{- $_ := set $clusters $name (merge (pick ($cluster | default dict) "bootstrap") (deepCopy $own)) }}
-{{- end }}
-{{- $_ := set $dlq "clusters" $clusters }}
-{{- end }}
-{{- if or $dlq ($dlqValues.cluster).bootstrap $mounts }}
+{{- $dlq := include "inject.routing" (dict "root" . "cluster" $own) | fromJson }}
+{{- if or $dlq ($dlqValues.cluster).bootstrap $user.files }}
 {{- $_ := set $dlq "cluster" (merge (pick ($dlqValues.cluster | default dict) "bootstrap") (deepCopy $own)) }}
+{{- end }}
+{{- /* Retries stay in one cluster, whatever the upstream of this pod is. */}}
+{{- if and (include "inject.hasRetry" $dlq) ($dlq.cluster).bootstrap }}
+{{- $_ := set $dlq "source" $dlq.cluster }}
 {{- end }}
 {{- $sidecar := (include "inject.sidecar" . | fromYaml).container }}
 # "kubectl ackproxy" creates a pod from this template for each command that reads or writes records, and deletes it afterwards.
@@ -87,11 +59,11 @@ template:
           - name: ACKPROXY_EXTRA_POLICY
             value: {{ dict "name" "dlq" "builtin" "dlq" "config" . | toJson | quote }}
           {{- end }}
-          {{- with $mounts }}
+          {{- with $user.files }}
           - name: KUBECTL_ACKPROXY_MOUNTS
             value: {{ toJson . | quote }}
           {{- end }}
-          {{- with $ca }}{{ include "inject.caVariables" . | nindent 10 }}{{ end }}
+          {{- with $user.ca }}{{ include "inject.caVariables" . | nindent 10 }}{{ end }}
     {{- if not $secret }}
           - name: ACKPROXY_UPSTREAM_BOOTSTRAP
             value: {{ $own.bootstrap | default ($live.source).bootstrap | default $auditCluster.bootstrap | join "," | quote }}
@@ -101,34 +73,5 @@ template:
           - name: KUBECTL_ACKPROXY_SECRET
             value: {{ printf "%s/%s" .Release.Namespace $secret | quote }}
     {{- end }}
-    {{- if or $secret $mounts $audience }}
-        volumeMounts:
-          {{- if $audience }}
-          - {{ include "inject.identityMount" . }}
-          {{- end }}
-          {{- if $secret }}
-          - {name: kafka-client, mountPath: /secrets/kafka-client, readOnly: true}
-          {{- end }}
-          {{- if $operator.secret }}
-          - {name: operator, mountPath: /secrets/operator, readOnly: true}
-          {{- end }}
-          {{- if $ca }}
-          - {name: kafka-ca, mountPath: /secrets/kafka, readOnly: true}
-          {{- end }}
-    volumes:
-      {{- with $audience }}
-      - {{ include "inject.identityVolume" . }}
-      {{- end }}
-      {{- with $secret }}
-      - name: kafka-client
-        secret: {secretName: {{ quote . }}, optional: true}
-      {{- end }}
-      {{- with $operator.secret }}
-      - name: operator
-        secret: {secretName: {{ quote . }}, optional: true}
-      {{- end }}
-      {{- with $ca }}
-      - {{ toJson .volume }}
-      {{- end }}
-    {{- end }}
+    {{- with include "inject.privilegedVolumes" $user }}{{ trimPrefix "\n" . | nindent 4 }}{{ end }}
 {{- end }}

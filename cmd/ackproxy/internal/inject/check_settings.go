@@ -139,7 +139,7 @@ func checkPolicy(p *config.Policy) error {
 	case "audit":
 		err = validateYAML[audit.LogConfig](p.Config)
 	case "dlq":
-		_, err = dlq.ParseWithUpstream(p.Config, placeholderUpstream)
+		err = checkDLQSettings(p.Config)
 	case "endpoints":
 		err = validateYAML[endpoints.Config](p.Config)
 	case config.Rules:
@@ -159,8 +159,18 @@ func checkPolicy(p *config.Policy) error {
 	return errors.Join(all...)
 }
 
-// placeholderUpstream stands for the brokers of a pod.
-var placeholderUpstream = &kafkaclient.Upstream{Bootstrap: []string{"kafka:9092"}}
+// checkDLQSettings checks the settings of a dlq policy for a pod whose brokers are not known. They may be the policy's
+// own cluster, which retry demands.
+func checkDLQSettings(text []byte) error {
+	upstream := &kafkaclient.Upstream{Bootstrap: []string{"kafka:9092"}}
+	written, _ := settings.ReadOptional[dlq.Config](text) // parsing reports the errors
+	if addresses, _, _ := (*kafkaclient.Cluster)(&written.Cluster).Seeds(); len(addresses) > 0 {
+		upstream.Bootstrap = addresses
+	}
+
+	_, err := dlq.ParseWithUpstream(text, upstream)
+	return err
+}
 
 func validateYAML[T any](text []byte) error {
 	_, found := settings.ReadOptional[T](text)
