@@ -37,6 +37,7 @@ record by record.
 
 Without --once, the demo has two faults: one member soon fails most of its work, and a consumer crashes
 now and then. It prints the address of its web UI, and the commands that find the faults and end them.
+Its first job fails all its delivery attempts, is retried by the proxy, and succeeds in that round.
 It runs until Ctrl-C, when it ends any pause, settles the open records and prints a summary. A second
 Ctrl-C ends it at once. With --once, the same --seed gives the same acknowledgements.
 

@@ -20,20 +20,25 @@ const (
 
 // dlqPolicy returns the built-in dead-letter policy. It has no spool, because the demo keeps nothing on disk. Its
 // budget is long enough for a busy machine.
-func dlqPolicy(brokers []string, k *certificates) config.Policy {
+func dlqPolicy(brokers []string, k *certificates, hasRetry bool) config.Policy {
 	cluster := map[string]any{"bootstrap": brokers}
 	if k.dir != "" {
 		cluster["tls"] = map[string]string{"ca": k.caPath()}
 	}
 
-	settings, _ := json.Marshal(map[string]any{
+	settings := map[string]any{
 		"cluster":    cluster,
 		"source":     cluster,
 		"topic":      dlqTopic,
 		"on_failure": []string{"release", "withhold"},
 		"budget":     "10s",
-	})
-	return config.Policy{Name: dlqName, Builtin: "dlq", Config: settings}
+	}
+	if hasRetry {
+		settings["retry"] = retrySettings
+	}
+
+	encoded, _ := json.Marshal(settings) // it has only strings
+	return config.Policy{Name: dlqName, Builtin: "dlq", Config: encoded}
 }
 
 // dlqReader reads the dead-letter topic and reports each dead letter to the tally.

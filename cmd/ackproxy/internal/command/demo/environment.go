@@ -85,7 +85,7 @@ func startEnvironment(o Options, auditLog, log io.Writer) (s *environment, err e
 	c := app.EmbeddedConfig(s.cluster.ListenAddrs(), auditLog)
 	s.certs.applyToProxyConfig(&c)
 
-	c.Policies = []config.Policy{dlqPolicy(s.cluster.ListenAddrs(), &s.certs)}
+	c.Policies = []config.Policy{dlqPolicy(s.cluster.ListenAddrs(), &s.certs, !o.Once)}
 	if !o.Once { // scripts rely on the counts of a seed
 		if err := s.writeFiles(); err != nil {
 			return s, fmt.Errorf("temporary files: %w", err)

@@ -75,6 +75,7 @@ func (d *demo) screenLines(columns, rows int, l look) []line {
 	lines = append(lines, line{})
 	lines = append(lines, ackTable(s.rows, max(0, min(columns-tableWidth, 20)), l.Glyphs)...)
 	lines = append(lines, line{}, d.ackComparisonLine(&s, l))
+	lines = append(lines, s.retriedJob.lines()...)
 	lines = append(lines, deadLetterLines(&s, columns, max(1, rows-len(lines)-2-minEventsShown))...)
 	return append(append(lines, line{}), eventLines(&s, rows-len(lines)-2, l.Glyphs)...)
 }

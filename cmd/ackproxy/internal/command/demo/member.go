@@ -62,6 +62,11 @@ type recordPosition struct {
 	offset    int64
 }
 
+// String returns the position as commands take it.
+func (p recordPosition) String() string {
+	return fmt.Sprintf("%s/%d/%d", p.topic, p.partition, p.offset)
+}
+
 func positionOfRecord(r *kgo.Record) recordPosition {
 	return recordPosition{topic: r.Topic, partition: r.Partition, offset: r.Offset}
 }
@@ -190,6 +195,9 @@ func (m *member) acknowledgeRecord(r *kgo.Record) {
 	status := m.pattern.chooseAckType(r.Topic, r.Partition, r.Offset, r.DeliveryCount())
 	if m.isFailing() && m.pattern.faultyMemberReleases(r.Topic, r.Partition, r.Offset, r.DeliveryCount()) {
 		status = kgo.AckRelease
+	}
+	if jobStatus, isRetriedJob := m.chooseAckForRetriedJob(r); isRetriedJob {
+		status = jobStatus
 	}
 
 	m.tally.countDeliveries(1)

@@ -66,6 +66,7 @@ func (r Result) WriteText(w io.Writer, rep Report, terminal bool, getenv func(st
 
 	lines = append(lines, eventLines(&rep.snapshot, 0, l.Glyphs)...)
 	lines = append(lines, line{})
+	lines = append(lines, rep.retriedJob.lines()...)
 	lines = append(lines, deadLetterLines(&rep.snapshot, summaryWidth, math.MaxInt)...)
 	lines = append(lines, line{})
 	if r.Match {

@@ -18,6 +18,7 @@ type snapshot struct {
 	waiting          int64 // records whose acknowledgement only one side has so far
 	deadLetters      int64
 	latestDeadLetter *kgo.Record // the latest dead letter
+	retriedJob       retriedJob
 }
 
 func (t *tally) snapshot() snapshot {
@@ -29,6 +30,7 @@ func (t *tally) snapshot() snapshot {
 		settled:          t.settledCountLocked(),
 		deadLetters:      t.deadLetters,
 		latestDeadLetter: t.latestDeadLetter,
+		retriedJob:       t.retriedJob,
 		byMember:         make(map[string]Types, len(t.byMember)),
 		rows:             maps.Clone(t.rows),
 		events:           slices.Clone(t.events),
