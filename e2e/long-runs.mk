@@ -227,9 +227,10 @@ k8s-pods: ## check: test real pods with kubelet, containerd and runc, with RUNS 
 	.ci/once unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestPluginInPods ./e2e/k8s/node
 	.ci/once unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestTeamsInPods ./e2e/k8s/node
 	.ci/once unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestStrimziInPods ./e2e/k8s/node
+	.ci/once unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestRetryInPods ./e2e/k8s/node
 
 k8s-plugin: export CLUSTER_PREBUILT = 1
-k8s-plugin: ## trial: the tests of k8s-pods for "kubectl ackproxy" and the ACLs of the roles, without building Kubernetes; needs root (20 minutes)
+k8s-plugin: ## trial: the tests of k8s-pods for "kubectl ackproxy", retries and the ACLs of the roles, without building Kubernetes; needs root (40 minutes)
 	e2e/k8s/cluster/build.sh
 	go mod download
 	go test -tags k8s -count 1 -run TestDownloads ./e2e/k8s/node
@@ -237,6 +238,7 @@ k8s-plugin: ## trial: the tests of k8s-pods for "kubectl ackproxy" and the ACLs 
 	unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestPluginInPods ./e2e/k8s/node
 	unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestTeamsInPods ./e2e/k8s/node
 	unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestStrimziInPods ./e2e/k8s/node
+	unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestRetryInPods ./e2e/k8s/node
 
 k8s-oauth: export CLUSTER_PREBUILT = 1
 k8s-oauth.needs = root namespaces micromamba containerd runc /usr/lib/cni/bridge jq

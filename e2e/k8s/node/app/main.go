@@ -1,8 +1,9 @@
 // Command app runs in the pods of the tests, beside ackproxy and a client. It is a broker, with TLS if /tls has a
-// certificate, or does nothing.
+// certificate, or a worker, or does nothing.
 package main
 
 import (
+	"context"
 	"crypto/tls"
 	"fmt"
 	"net"
@@ -16,6 +17,15 @@ import (
 )
 
 func main() {
+	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, syscall.SIGINT)
+	defer stop()
+
+	if len(os.Args) == 2 && os.Args[1] == "worker" {
+		if err := work(ctx); err != nil {
+			fmt.Fprintln(os.Stderr, err)
+			os.Exit(1)
+		}
+	}
 	if len(os.Args) == 2 && os.Args[1] == "broker" {
 		// clients get the address that the broker listens at, so it has to be the pod's
 		listen := func(network, _ string) (net.Listener, error) {
@@ -32,7 +42,5 @@ func main() {
 		}
 		defer c.Close()
 	}
-	end := make(chan os.Signal, 1)
-	signal.Notify(end, syscall.SIGTERM, syscall.SIGINT)
-	<-end
+	<-ctx.Done()
 }
