@@ -69,22 +69,24 @@ func newExampleWorld(t *testing.T) *exampleWorld {
 	for name, text := range map[string]string{
 		"ackproxy.yaml": upstream + "policies:\n  - {name: dlq, builtin: dlq}\n" +
 			clitest.PolicyLine("mine", plugin, sum, ""),
-		"rules.yaml":        "rules: [{name: a, match: {type: reject}, do: {change: release}}]",
-		"in-force.yaml":     "rules: [{name: retry, match: {group: orders, type: reject}, do: {change: release}}]",
-		"client.properties": "bootstrap.servers=" + w.broker,
-		"lost.jsonl":        "", // the cluster has no records
-		"reader.yaml":       upstream,
-		"mine.yaml":         "rules: [{name: a, match: {group: orders}, do: {error: INVALID_RECORD_STATE}}]",
-		"deployment.yaml":   "kind: Pod\nspec: {containers: [{name: a, env: [{name: KAFKA_BOOTSTRAP_SERVERS, value: a:1}]}]}",
-		"values.yaml":       "audit: {topic: ackproxy.audit}",
-		"response.bin":      "\x00\x00\x00\x13" + strings.Repeat("\x00", 16) + "\x01\x01\x00",
-		"audit.pub":         string(pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: publicDER})),
-		"audit.key":         string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: privateDER})),
-		"mine":              mine,
-		"my-consumer":       "#!/bin/sh\nexit 3",
-		"java":              "#!/bin/sh\nexit 3",
-		"xdg-open":          "#!/bin/sh\n",
-		"open":              "#!/bin/sh\n",
+		"rules.yaml":           "rules: [{name: a, match: {type: reject}, do: {change: release}}]",
+		"in-force.yaml":        "rules: [{name: retry, match: {group: orders, type: reject}, do: {change: release}}]",
+		"client.properties":    "bootstrap.servers=" + w.broker,
+		"scheduler.properties": "bootstrap.servers=" + w.broker,
+		"sidecar.yaml":         upstream + "policies: [{name: dlq, builtin: dlq, config: {retry: {to: source, scheduler: false}}}]",
+		"lost.jsonl":           "", // the cluster has no records
+		"reader.yaml":          upstream,
+		"mine.yaml":            "rules: [{name: a, match: {group: orders}, do: {error: INVALID_RECORD_STATE}}]",
+		"deployment.yaml":      "kind: Pod\nspec: {containers: [{name: a, env: [{name: KAFKA_BOOTSTRAP_SERVERS, value: a:1}]}]}",
+		"values.yaml":          "audit: {topic: ackproxy.audit}",
+		"response.bin":         "\x00\x00\x00\x13" + strings.Repeat("\x00", 16) + "\x01\x01\x00",
+		"audit.pub":            string(pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: publicDER})),
+		"audit.key":            string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: privateDER})),
+		"mine":                 mine,
+		"my-consumer":          "#!/bin/sh\nexit 3",
+		"java":                 "#!/bin/sh\nexit 3",
+		"xdg-open":             "#!/bin/sh\n",
+		"open":                 "#!/bin/sh\n",
 	} {
 		testkit.WriteProgram(t, filepath.Join(w.dir, name), []byte(text))
 	}
@@ -152,6 +154,8 @@ func (w *exampleWorld) run(t *testing.T, example string) (status int, output str
 		stdin, ready = clitest.TroubleLog(t), ""
 	case strings.Contains(example, "chaos serve"):
 		ready = `"bootstrap"`
+	case strings.Contains(example, "dlq scheduler"):
+		ready = "sends the retries"
 	case args[0] == "run":
 		args = append(args, "--listen", "127.0.0.1:0", "--admin", "none")
 	case c.Flags().Lookup("admin") == nil:

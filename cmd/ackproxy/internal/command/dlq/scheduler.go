@@ -40,8 +40,8 @@ Exit codes:
   0  stopped by a signal, or --check has found no problem
   1  could not continue, or --check has found a problem
   2  the command line or the configuration is wrong, or has no retry`,
-		Example: `  ackproxy dlq scheduler -c ackproxy.yaml --command-config scheduler.properties
-  ackproxy dlq scheduler -c ackproxy.yaml --command-config scheduler.properties --check`,
+		Example: `  ackproxy dlq scheduler -c sidecar.yaml --command-config scheduler.properties
+  ackproxy dlq scheduler -c sidecar.yaml --command-config scheduler.properties --check`,
 		Args: cobra.NoArgs,
 	}
 
