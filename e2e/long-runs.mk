@@ -230,7 +230,7 @@ k8s-pods: ## check: test real pods with kubelet, containerd and runc, with RUNS 
 	.ci/once unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestRetryInPods ./e2e/k8s/node
 
 k8s-plugin: export CLUSTER_PREBUILT = 1
-k8s-plugin: ## trial: the tests of k8s-pods for "kubectl ackproxy", retries and the ACLs of the roles, without building Kubernetes; needs root (40 minutes)
+k8s-plugin: ## trial: the tests of k8s-pods for "kubectl ackproxy", retries and the ACLs of the roles, without building Kubernetes; needs root (45 minutes)
 	e2e/k8s/cluster/build.sh
 	go mod download
 	go test -tags k8s -count 1 -run TestDownloads ./e2e/k8s/node
