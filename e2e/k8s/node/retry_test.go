@@ -202,6 +202,7 @@ func (r *retries) killPartsDuringOutage(t *testing.T) {
 		func() {
 			r.do(t, blockOf(t, retryPage, "--check"), "ok: the scheduler has its ACLs")
 			r.do(t, "kubectl exec deployment/mail -c ackproxy -- /ackproxy validate --online", "only schedules the rounds")
+			r.wantSidecarsUserRefused(t)
 		},
 		func() {
 			r.killContainer(t, "-n ackproxy -l app.kubernetes.io/name=ackproxy-scheduler", "containerStatuses")
@@ -218,6 +219,24 @@ func (r *retries) killPartsDuringOutage(t *testing.T) {
 		step()
 		stepEnd := startedAt.Add(*outage * time.Duration(i+1) / time.Duration(len(steps)))
 		check(t, kafka.Sleep(t.Context(), time.Until(stepEnd)))
+	}
+}
+
+// wantSidecarsUserRefused shows that the proxy role is not enough for a scheduler, and that the check says so.
+func (r *retries) wantSidecarsUserRefused(t *testing.T) {
+	out := r.do(t, "! kubectl exec deployment/billing -c ackproxy -- /ackproxy dlq scheduler --check", "problem: ")
+	for _, want := range []string{
+		"ackproxy-redrive.history: the scheduler lacks Read, Write",
+		"lacks Read on the group ackproxy-redrive.scheduler.",
+		"lacks Write on the transactional ids",
+		"lacks Describe on all groups",
+		"ackproxy-scheduled.dlq.orders: the scheduler lacks Delete",
+		" orders: the scheduler lacks Write",
+		"retry.mail.letters: the scheduler lacks Write",
+	} {
+		if !strings.Contains(out, want) {
+			t.Errorf("want %q in the output above", want)
+		}
 	}
 }
 
