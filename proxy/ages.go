@@ -39,6 +39,7 @@ func (c ageCollector) Collect(out chan<- prometheus.Metric) {
 	oldest := map[labels]leases.Age{}
 	for _, age := range c.srv.leases.Ages() {
 		topic, _ := c.srv.TopicName(age.TopicID)
+		topic = c.srv.cfg.Wiring.SourceTopics.Of(age.Group, topic)
 		series := labels{group: metriclabel.Of(age.Group), topic: metriclabel.Of(topic)}
 		if known, ok := oldest[series]; ok || len(oldest) < maxAgeSeries {
 			known.Oldest = max(known.Oldest, age.Oldest)

@@ -91,12 +91,12 @@ func (p *Policy) ruleMayHaveRetried(r *Rule, record wiring.RetryRecord) bool {
 		return false
 	}
 
-	s := r.Match.toSelector()
+	s := p.newSelector(&r.Match)
 	if !s.MatchesGroup(record.Group) || !s.MatchesPartition(record.Partition) ||
 		!s.MatchesOffsets(record.Offset, record.Offset) {
 		return false
 	}
-	if record.Topic != "" && !s.MatchesTopic(record.Topic, record.TopicID) {
+	if record.Topic != "" && !s.matchesTopicOrSource([]byte(record.Group), record.Topic, record.TopicID) {
 		return false
 	}
 	if !r.Match.ReadsRecords() {

@@ -154,7 +154,7 @@ func (b *verdictBuilder) applyFirstMatchingRule(ctx context.Context, candidates 
 
 	uncertain := false // an earlier rule may match
 	for _, rule := range candidates {
-		matches, err := rule.matchesSpan(s, record)
+		matches, err := rule.matchesSpan(b.request.GroupID, s, record)
 		switch {
 		case err != nil && s.Type == policy.Reject && rule.turnsRejectIntoRelease():
 			// a Release costs a delivery, and a Reject is for good
@@ -184,11 +184,11 @@ func (b *verdictBuilder) applyFirstMatchingRule(ctx context.Context, candidates 
 }
 
 // matchesSpan checks what mayMatch has left open. An error says why that is not possible.
-func (r *preparedRule) matchesSpan(s ackedRange, read func() (policy.Record, error)) (bool, error) {
+func (r *preparedRule) matchesSpan(group []byte, s ackedRange, read func() (policy.Record, error)) (bool, error) {
 	switch {
 	case !r.MatchesOffsets(s.First, s.Last):
 		return false, nil
-	case !r.MatchesTopic(s.Topic, s.TopicID):
+	case !r.matchesTopicOrSource(group, s.Topic, s.TopicID):
 		return false, errNoTopicName
 	case !r.Match.ReadsRecords():
 		return true, nil

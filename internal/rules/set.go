@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/codec"
-	"github.com/ackproxy/ackproxy/internal/rules/match"
 	"github.com/ackproxy/ackproxy/internal/settings/pattern"
 	"github.com/ackproxy/ackproxy/policy"
 )
@@ -32,7 +31,7 @@ type Set struct {
 // preparedRule is a rule with what each request needs of it.
 type preparedRule struct {
 	*Rule
-	match.Selector
+	selector
 	types  typeSet
 	reason string // for the audit log
 }
@@ -61,7 +60,7 @@ func (p *Policy) prepareSet(s *Set) {
 			continue
 		}
 
-		r := preparedRule{Rule: rule, Selector: rule.Match.toSelector(), reason: "rule " + rule.Name}
+		r := preparedRule{Rule: rule, selector: p.newSelector(&rule.Match), reason: "rule " + rule.Name}
 		for _, t := range r.Type {
 			r.types.add(uint8(t))
 		}
@@ -103,7 +102,7 @@ func (r *preparedRule) mayMatch(request *policy.Request, d *partitionDeliveries)
 	if r.types&d.types == 0 || !r.MatchesPartition(d.partition) {
 		return false
 	}
-	if d.topic != "" && !r.MatchesTopic(d.topic, d.topicID) {
+	if d.topic != "" && !r.matchesTopicOrSource(request.GroupID, d.topic, d.topicID) {
 		return false
 	}
 

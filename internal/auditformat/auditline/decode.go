@@ -106,6 +106,9 @@ func (d *decoder) decodeProxyActorTarget(e *event.Event) {
 	target.Topic = d.readString(`,"topic":`)
 	target.TopicID = d.readString(`,"topic_id":`)
 	target.TopicNameFrom = d.readString(`,"topic_name_from":`)
+	if d.skipIfNext(`,"source_topic":`) {
+		target.SourceTopic = d.readString("")
+	}
 	target.Partition = d.readInt32(`,"partition":`)
 	d.expectLiteral("}")
 }

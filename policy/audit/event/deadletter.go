@@ -9,6 +9,7 @@ type DeadLetters struct {
 	State         string `json:"state,omitempty"`   // LetterProduced, LetterSpooled, LetterLost or LetterExisting
 	Payload       string `json:"payload,omitempty"` // PayloadFull, or what the dead letters have instead
 	PayloadReason string `json:"payload_reason,omitempty"`
+	FailedRound   bool   `json:"failed_round,omitempty"`   // the records are copies that a scheduled retry has sent
 	DeliveryCount int    `json:"delivery_count,omitempty"` // in share.dead_letter only, if it is known
 	Ranges        []Span `json:"ranges,omitempty"`
 }

@@ -73,6 +73,8 @@ type Target struct {
 	TopicID       string `json:"topic_id"`        // the topic's id
 	TopicNameFrom string `json:"topic_name_from"` // "metadata-cache" or "unknown"
 	Partition     int32  `json:"partition"`       // the partition
+
+	SourceTopic string `json:"source_topic,omitempty"` // if the topic is a retry topic of the group: the topic that its jobs came from
 }
 
 // Request describes the request that caused an event.

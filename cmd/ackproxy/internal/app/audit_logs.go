@@ -98,8 +98,9 @@ func (a *App) auditConfig(l *auditLog, chain *policy.Chain) audit.Config {
 		Registerer:       a.Metrics,
 		OnError:          a.handleSinkError,
 		Wiring: wiring.Audit{
-			Envelope:   a.config.Audit.UsesEnvelope() && !term.IsTerminal(os.Stdout),
-			SpoolBytes: a.spoolCapacity(),
+			Envelope:     a.config.Audit.UsesEnvelope() && !term.IsTerminal(os.Stdout),
+			SpoolBytes:   a.spoolCapacity(),
+			SourceTopics: a.config.SourceTopics(),
 		},
 		RequiresLogin: (&saslProbe{upstream: a.config.Upstream.AnonymousClient()}).isSASLRequired,
 	}

@@ -32,16 +32,17 @@ func warnRules(p *config.Policy, proxy *config.Config) error {
 
 func openRules(deps builtinDeps, name string, config []byte) (openedPolicy, error) {
 	p, err := rules.New(name, config, rules.Options{
-		Limit:       deps.awaitDeliveryLimit,
-		LimitOutage: deps.limitOutage,
-		DeadLetters: deps.hasDLQPolicy,
-		DLQ:         deps.dlqSupport,
-		DryRun:      deps.dryRun,
-		DryFetches:  deps.dryFetches,
-		Instance:    deps.instance,
-		StateDir:    deps.stateDir,
-		Metrics:     deps.metrics,
-		Log:         deps.log.With().Str("policy", name).Logger(),
+		Limit:        deps.awaitDeliveryLimit,
+		LimitOutage:  deps.limitOutage,
+		DeadLetters:  deps.hasDLQPolicy,
+		DLQ:          deps.dlqSupport,
+		SourceTopics: deps.sourceTopics,
+		DryRun:       deps.dryRun,
+		DryFetches:   deps.dryFetches,
+		Instance:     deps.instance,
+		StateDir:     deps.stateDir,
+		Metrics:      deps.metrics,
+		Log:          deps.log.With().Str("policy", name).Logger(),
 	})
 	if err != nil {
 		return openedPolicy{}, err

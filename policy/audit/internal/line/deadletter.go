@@ -133,7 +133,9 @@ func (b *jsonBuffer) beginDeadLetterElement(l *policy.DeadLetter, deliveryCount 
 	b.writeUnescapedString(`,"state":`, state)
 	b.writeShortString(`,"payload":`, l.Payload)
 
-	if l.PayloadReason != "" && state != event.LetterExisting {
+	if l.PayloadReason == policy.FailedRound {
+		b.writeRaw(`,"failed_round":true`)
+	} else if l.PayloadReason != "" && state != event.LetterExisting {
 		b.writeShortString(`,"payload_reason":`, l.PayloadReason)
 	}
 	if deliveryCount > 0 {

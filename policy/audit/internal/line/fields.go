@@ -104,6 +104,9 @@ func (f *Formatter) writeProxyActorTargetUncached(b *jsonBuffer, topic *codec.UU
 	b.writeRaw("}")
 	b.writeActor(actor)
 	b.beginTargetField(actor, topic, topicName)
+	if sourceTopic := f.lookup.SourceTopics.OfBytes(actor.Group, topicName); sourceTopic != topicName {
+		b.writeString(`,"source_topic":`, sourceTopic)
+	}
 }
 
 func (b *jsonBuffer) writeActor(a *record.Actor) {

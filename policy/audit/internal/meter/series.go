@@ -37,12 +37,12 @@ func newSeries(g *groupSeries, topic string) *series {
 }
 
 // getSeriesCached returns the series for a group and a topic that the broker has confirmed. Names with the same label
-// share a series.
+// share a series, and so do a retry topic and its source topic.
 func (m *Meter) getSeriesCached(group []byte, topic string) *series {
 	if l := &m.latest; l.series != nil && l.topic == topic && bytes.Equal(l.group, group) {
 		return l.series // it is the most recently used one already
 	}
-	s := m.getOrCreateSeries(group, topic)
+	s := m.getOrCreateSeries(group, m.lookup.SourceTopics.OfBytes(group, topic))
 	m.latest = cachedSeries{series: s, group: append(m.latest.group[:0], group...), topic: topic}
 	return s
 }

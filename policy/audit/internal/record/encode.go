@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/internal/wiring"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/audit/internal/tally"
 )
@@ -16,8 +17,9 @@ const maxNamedTopics = 64
 
 // Lookup has what a proxy learns while it runs.
 type Lookup struct {
-	TopicName func(codec.UUID) (string, bool) // may be nil
-	Limits    *policy.DeliveryLimits
+	TopicName    func(codec.UUID) (string, bool) // may be nil
+	Limits       *policy.DeliveryLimits
+	SourceTopics wiring.SourceTopics
 
 	OmitAddresses bool // records get no client address, so neither the journal nor any line has one
 }
