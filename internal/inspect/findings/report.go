@@ -205,6 +205,8 @@ type Hold struct {
 type Topic struct {
 	Group string `json:"group"`
 	Topic string `json:"topic"` // the id, if no event has the name
+	// SourceTopic is set if the topic is a retry topic of the group.
+	SourceTopic string `json:"source_topic,omitempty"`
 	// the topic no longer exists, though another may have its name
 	Deleted bool                     `json:"deleted,omitempty"`
 	Checks  map[Question]CheckResult `json:"checks"`
@@ -213,6 +215,8 @@ type Topic struct {
 	ledger.Counts
 	GivenUp      int64 `json:"given_up"` // archived by the broker at the delivery limit
 	DeadLettered int64 `json:"dead_lettered"`
+	// FailedRounds counts the dead letters of jobs that had failed before, and that a scheduled retry had sent again.
+	FailedRounds int64 `json:"failed_rounds,omitempty"`
 	// dead letters that are not known to have left the disk of their proxy
 	Spooled  int64 `json:"spooled,omitempty"`
 	Lost     int64 `json:"lost"`

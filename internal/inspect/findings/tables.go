@@ -148,6 +148,8 @@ func newTopicRow(t *ledger.Topic) *Topic {
 	return &Topic{
 		Group:              t.Group.Name,
 		Topic:              t.Title(),
+		SourceTopic:        t.SourceTopic,
+		FailedRounds:       t.Total.Sum().FailedRounds,
 		LockMs:             t.Lock.Milliseconds(),
 		DeadLettered:       max(total.Letters, 0),
 		Hold:               summarizeHoldTimes(&total.Holds),

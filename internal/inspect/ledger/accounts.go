@@ -188,8 +188,15 @@ func (v *View) addBrokerOnlyAccounts(byTopic map[*Topic][]*Account) {
 				t := &Topic{Group: g, Name: name}
 				if !named[name] && v.IsSelected(t) {
 					byTopic[t] = nil
+					topics[name] = t
 				}
 				named[name] = true
+			}
+		}
+
+		for _, t := range topics {
+			if g.Topics[t.ID] != t { // it has no event
+				t.SourceTopic = v.findSourceTopic(groupName, t.Name, func(name string) bool { return named[name] })
 			}
 		}
 	}

@@ -20,6 +20,7 @@ type Cell struct {
 	throttled    int64
 	ThrottleTime micros.Duration // records that came with a delay of a quota, and the sum of the delays
 	Spooled      int64           // dead letters; only in the total of a topic
+	FailedRounds int64           // dead letters of copies that scheduled retries have sent; only in the total of a topic
 	Samples      [FaultKinds]Sample
 	Examples     [FaultKinds]recordExample // the latest record with each fault
 	Distinct     distinctCounts
@@ -37,6 +38,7 @@ func (c *Cell) Add(o *Cell) {
 	c.throttled += o.throttled
 	c.ThrottleTime += o.ThrottleTime
 	c.Spooled += o.Spooled
+	c.FailedRounds += o.FailedRounds
 	c.extent.merge(&o.extent)
 	c.Distinct.merge(&o.Distinct)
 

@@ -17,6 +17,7 @@ type recordEnding struct {
 	isAlsoAccepted bool // it was discarded, and accepted at another time
 	hadAccept      bool // it was accepted, and discarded well after that
 	deadLetter     deadLetterState
+	isFailedRound  bool // it is the copy that a scheduled retry has sent
 	counted        bool // its dead letter is among the new ones of the period
 	// the delivery count for which a policy wrote the dead letter without an acknowledgement; 0 if none did
 	inferredAtCount uint8
@@ -71,6 +72,7 @@ func (l *Ledger) recordDeadLettersOfEvent(e *story.Event) {
 		named := &e.DeadLetters[i]
 		deliveryCount := uint8(min(max(named.DeliveryCount, 0), maxDeliveryCount))
 		now := recordEnding{deadLetter: deadLetterStateOf(named), inferredAtCount: deliveryCount}
+		now.isFailedRound = named.FailedRound
 		if now.deadLetter == deadLetterLost && at > l.until {
 			now.deadLetter = deadLetterLostLater
 		}
@@ -110,8 +112,14 @@ func (l *Ledger) updateDeadLetterState(e *story.Event, p *Partition, reported re
 			continue
 		}
 
-		before := r.Value.deadLetter
 		inPeriod := l.Since <= at && at <= l.until
+		if reported.isFailedRound && !r.Value.isFailedRound && inPeriod {
+			r.Value.isFailedRound = true
+			l.Used.Marks += p.endings.Set(r.First, r.Last, r.Value)
+			l.topicTotalCellAt(p.Topic, at).FailedRounds += r.Size()
+		}
+
+		before := r.Value.deadLetter
 		if before >= state {
 			// After a reset of its group, a record gets another dead letter. A window does not know whether it still
 			// counts the first.

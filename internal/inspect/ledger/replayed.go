@@ -7,7 +7,8 @@ import (
 	"github.com/ackproxy/ackproxy/internal/util/ranges"
 )
 
-// This file applies the history of redrives. Only a replay to the source topic is known to reach the group.
+// This file applies the history of redrives. Only a replay to the source topic, or to its retry topic, is known to
+// reach the group.
 
 func (l *ledgerState) replayHistory() *replays.History {
 	if l.Options.Replays == nil {
@@ -31,7 +32,20 @@ func (v *View) lookUpReplayedRange(p *Partition, first, last int64) ranges.Run[b
 		return ranges.Run[bool]{First: first, Last: last}
 	}
 	targets, last := v.replayTargets(p, first, last)
-	return ranges.Run[bool]{First: first, Last: last, Value: slices.Contains(targets, p.Topic.Name)}
+	return ranges.Run[bool]{First: first, Last: last, Value: p.Topic.receivesReplayTo(targets)}
+}
+
+// receivesReplayTo reports whether the group gets a record of the topic back from one of some topics.
+func (t *Topic) receivesReplayTo(targets []string) bool {
+	if len(targets) == 0 || slices.Contains(targets, t.Name) {
+		return len(targets) > 0
+	}
+	for _, other := range t.Group.Topics {
+		if other.SourceTopic != "" && other.SourceTopic == t.Name && slices.Contains(targets, other.Name) {
+			return true
+		}
+	}
+	return false
 }
 
 // countReplayed counts the offsets of a range that were replayed to their own topic, and the others at which a redrive
@@ -101,7 +115,7 @@ func (v *View) HandledLosses(t *Topic) (discarded, replayedElsewhere int64) {
 			isDiscarded, last := v.replayHistory().
 				IsDiscarded(t.Group.Name, p.replayKey(), first, last, TimeOf(t.firstAt))
 			switch {
-			case slices.Contains(targets, t.Name):
+			case t.receivesReplayTo(targets):
 			case len(targets) > 0:
 				replayedElsewhere += last - first + 1
 			case isDiscarded:

@@ -25,6 +25,7 @@ const (
 	Unaccepted = FaultKinds + iota // counts all deliveries, whereas the samples of faults leave out retries
 	Unconfirmed
 	Throttled
+	NewJobsFailing // counts the records that have ended, without the failed rounds of jobs
 )
 
 // Sample counts the deliveries that have ended, and the deliveries with a fault.
@@ -129,6 +130,9 @@ func (c *Cell) SampleOf(fault Fault) Sample {
 			Batches:    min(c.Unconfirmed, c.Batches),
 			AllBatches: c.Batches,
 		}
+	case NewJobsFailing:
+		failed := max(c.Rejected+c.LastReleased-c.FailedRounds, 0)
+		return Sample{Faulty: failed, Records: failed + c.Accepted, AllBatches: min(c.Batches, failed+c.Accepted)}
 	case Throttled:
 		return Sample{Faulty: c.throttled, Records: c.Delivered, AllBatches: c.Batches}
 	}

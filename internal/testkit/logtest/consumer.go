@@ -12,6 +12,7 @@ type Consumer struct {
 	*Log
 	Proxy, Host, Client, ID, Principal   string
 	Group, Topic                         string
+	SourceTopic                          string // set if Topic is a retry topic
 	Partition                            int
 	WithoutTopicName, WithoutAcquireLine bool
 	Broker                               int // 1 if it is 0
@@ -81,11 +82,15 @@ func (c Consumer) actorAndTargetJSON() string {
 	if c.WithoutTopicName {
 		topic = "null"
 	}
+	sourceTopic := ""
+	if c.SourceTopic != "" {
+		sourceTopic = `"source_topic":` + jsonString(c.SourceTopic) + ","
+	}
 	return fmt.Sprintf(`"actor":{"principal":%s,"principal_source":"sasl:SCRAM-SHA-512","verified_by":"broker","address":"%s:55832",`+
 		`"address_source":"socket","claimed":{"client_id":%s,"software":"apache-kafka-java/4.4.0"},"member_id":%s},"target":{"broker_id":%d,"upstream":"kafka-%d.kafka:9092",`+
-		`"group":%s,"topic":%s,"topic_id":%s,"topic_name_from":"metadata-cache","partition":%d},`,
+		`"group":%s,"topic":%s,"topic_id":%s,"topic_name_from":"metadata-cache",%s"partition":%d},`,
 		jsonString(c.Principal), c.Host, jsonString(c.Client), jsonString(c.ID), broker, broker,
-		jsonString(c.Group), topic, jsonString(TopicID(c.Topic)), c.Partition)
+		jsonString(c.Group), topic, jsonString(TopicID(c.Topic)), sourceTopic, c.Partition)
 }
 
 // requestJSON returns the field "request" for the nth request of a connection.

@@ -139,6 +139,11 @@ func (d *Delivery) Letters() string {
 	return Letters(d.First, d.Last, "")
 }
 
+// LettersOfRound is Letters for copies that a scheduled retry has sent.
+func (d *Delivery) LettersOfRound() string {
+	return strings.Replace(d.Letters(), `"ranges"`, `"failed_round":true,"ranges"`, 1)
+}
+
 // Letters returns the JSON field that names dead letters. With a reason, they lack their payload.
 func Letters(first, last int64, reason string) string {
 	payload := `"full"`
