@@ -23,6 +23,9 @@ type DLQCluster struct {
 	Templates []string `json:"templates"`
 	Spooled   int      `json:"spooled,omitempty"` // dead letters in the policy's spool, for all its clusters
 
+	// Routing has the policy's settings that say where failed jobs are retried. It is nil without retries.
+	Routing json.RawMessage `json:"routing,omitempty"`
+
 	Paused []pattern.Pattern `json:"paused,omitempty"` // the groups whose members the proxy gives no records
 }
 

@@ -59,6 +59,7 @@ func (a *App) describeDLQClusters(p *config.Policy) []source.DLQCluster {
 		Source:    a.describeBrokers(dlq.Cluster{}),
 		Prefix:    names.Prefix,
 		Templates: names.Templates,
+		Routing:   encodeRetryRouting(&parsed),
 	}
 	if parsed.Source != nil {
 		main.Source = a.describeBrokers(*parsed.Source)
@@ -73,6 +74,7 @@ func (a *App) describeDLQClusters(p *config.Policy) []source.DLQCluster {
 	for _, name := range slices.Sorted(maps.Keys(parsed.Clusters)) {
 		other := main
 		other.Cluster = name
+		other.Routing = nil // jobs are retried only in the main cluster
 		other.Brokers = a.describeBrokers(parsed.Clusters[name])
 		clusters = append(clusters, other)
 	}

@@ -30,7 +30,7 @@ func newDiscardCmd() *cobra.Command {
 		Short: "Mark dead letters as needing no replay",
 		Long: `Mark dead letters as needing no replay, for example because you have repaired their records by
 hand. Choose them with --filter or --all, and preview with --dry-run. Dead letters that are already
-replayed, discarded or accepted are left as they are.
+replayed, discarded or accepted are left as they are. A discarded job gets no more rounds.
 
 The command deletes nothing: "dlq purge" does that. To replay discarded dead letters after all, add
 "--include discarded" to "dlq redrive".
@@ -57,7 +57,7 @@ Exit codes:
 	cmd.Flags().StringVar(&o.Reread, "reread", "",
 		"if dead letters lack the key or header to filter by, look it up in this source `TOPIC`")
 	cmd.Flags().StringVar(&o.Note, "note", "", "why they need no replay: one line of `TEXT`, at most 500 bytes")
-	cmd.Flags().BoolVar(&all, "all", false, "discard all open and unconfirmed dead letters that the topic has now")
+	cmd.Flags().BoolVar(&all, "all", false, "discard all open, unconfirmed and scheduled dead letters that the topic has now")
 	cmd.Flags().BoolVar(&o.DryRun, "dry-run", false, "only show what would be discarded")
 
 	cmd.RunE = func(cmd *cobra.Command, _ []string) (err error) {
@@ -97,7 +97,7 @@ Exit codes:
 			filter:         o.Filter,
 			withoutPayload: filterWithoutPayloadTerms(terms),
 		}
-		return runThenFailIfSpooled(cmd, location, chosen, func() error { return runDiscard(cmd, format, o) })
+		return runThenFailIfUnseen(cmd, location, chosen, func() error { return runDiscard(cmd, format, o) })
 	}
 	return cmd
 }

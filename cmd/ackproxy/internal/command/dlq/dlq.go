@@ -93,6 +93,7 @@ type dlqLocation struct {
 	spoolDir string                  // spool directory of the policy; empty if it has none
 	limits   redrive.ConfiguredLimit // may be nil
 	proxy    localProxy
+	routing  *dlq.Config // says which jobs are retried, and where; nil if none is known to be
 }
 
 func (f *dlqFlags) resolveLocation(cmd *cobra.Command) (dlqLocation, error) {
@@ -169,6 +170,9 @@ func (f *dlqFlags) findLocation(cmd *cobra.Command) (dlqLocation, error) {
 	}
 
 	location := dlqLocation{opts: opts, source: source, names: config.DLQScheme(&parsed), limits: c.ConfiguredLimits()}
+	if f.cluster == "" && len(parsed.RetryRoutes()) > 0 {
+		location.routing = &parsed
+	}
 	location.proxy.admin = string(c.Admin.Listen)
 	location.proxy.brokers, _, _ = (*kafkaclient.Cluster)(&cluster).Seeds() // Options has checked them
 	file, _ := cmd.Flags().GetString("config")
@@ -223,11 +227,11 @@ Select with --filter, such as group=billing or newer=1h. "ackproxy dlq inspect -
 const filterKeysHelp = `
 
 Filters, as in --filter topic=orders. A dead letter must match all of them:
-  state                    open, unconfirmed, replayed, discarded or accepted
+  state                    open, unconfirmed, scheduled, replayed, discarded or accepted
   topic, group, reason,    text, with the wildcards *, ? and [a-z]; write \* for a star, and \[ for a bracket
   message, key, header.NAME, member, client-id, principal, payload, id
   template                 a message as the table shows it, with <*> for each number; no wildcards
-  partition, offset        the place of the record in its source topic
+  partition, offset        the place of the record that failed, or of its job's first record
   hops                     how often the job has become a dead letter
   older, newer             an age such as 12h or 7d, or a time such as 2026-01-15T09:30
 Write key.in=a,b for one of several values, and key!=a to exclude a value.`
@@ -246,7 +250,8 @@ func requireSingleTopic(cmd *cobra.Command, topics []string) (string, error) {
 	case cmp.Or(topics...) == "":
 		return "", cli.UsageErrorf("--topic is missing (%s lists the topics)", suggestDLQCommand(cmd, "inspect"))
 	}
-	return topics[0], nil
+	dlqTopic, _ := dlqname.CutScheduled(topics[0])
+	return dlqTopic, nil
 }
 
 // credentialFileKey matches the keys of credential files, which may exist only on the machine of the proxy.

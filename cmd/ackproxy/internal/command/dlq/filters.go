@@ -71,7 +71,7 @@ func (i *inspection) filtersSelectingRow(row *redrive.Row, all []redrive.Row) []
 
 // printRowCommands prints the command that comes next for each row that is known to have open dead letters.
 func (i *inspection) printRowCommands(out io.Writer, all []redrive.Row) {
-	rows := slices.DeleteFunc(slices.Clone(all), func(row redrive.Row) bool { return row.Open <= 0 })
+	rows := slices.DeleteFunc(slices.Clone(all), func(row redrive.Row) bool { return row.Open <= 0 || row.AwaitsGroup })
 	isSpooled := func(row redrive.Row) bool { return row.Where == redrive.InSpool }
 	spooled := slices.DeleteFunc(slices.Clone(rows), func(row redrive.Row) bool { return !isSpooled(row) })
 	rows = slices.DeleteFunc(rows, isSpooled)
@@ -90,6 +90,7 @@ func (i *inspection) printRowCommands(out io.Writer, all []redrive.Row) {
 }
 
 func (i *inspection) printCommandsOfRows(out io.Writer, rows, all []redrive.Row) {
+	isPrinted := map[string]bool{} // no filter tells rows apart by why they get no round
 	for _, row := range rows[:min(len(rows), maxCommands)] {
 		if row.Mixed {
 			continue
@@ -109,7 +110,10 @@ func (i *inspection) printCommandsOfRows(out io.Writer, rows, all []redrive.Row)
 			command = suggestDLQCommand(i.cmd, "inspect",
 				slices.Concat(cli.GivenFlags(i.cmd, "spool"), args, []string{"--letters"})...)
 		}
-		fmt.Fprintf(out, "  %s\n", command)
+		if !isPrinted[command] || row.NoRetry == "" {
+			fmt.Fprintf(out, "  %s\n", command)
+		}
+		isPrinted[command] = true
 	}
 
 	if more := len(rows) - maxCommands; more > 0 {

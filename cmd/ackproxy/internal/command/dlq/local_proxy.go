@@ -60,6 +60,14 @@ func (f *dlqFlags) locationOfLocalProxy(cmd *cobra.Command) (dlqLocation, error)
 
 	location := dlqLocation{opts: opts, names: dlqname.Scheme{Prefix: found.Prefix, Templates: found.Templates}}
 	location.proxy = localProxy{admin: f.admin, brokers: found.Brokers.Addresses}
+	if found.Routing != nil {
+		routing, err := dlq.ParseWithUpstream(found.Routing, &dlq.Upstream{Bootstrap: cluster.Bootstrap})
+		if err != nil {
+			return dlqLocation{}, cli.UsageErrorf("the retries of the proxy at %s cannot be read (%s). %s",
+				admin, term.Visible(err.Error()), nameBrokersHint)
+		}
+		location.routing = &routing
+	}
 	if !kafkaclient.SharesAddress(found.Source.Addresses, found.Brokers.Addresses) {
 		location.source = anonymousCluster(found.Source)
 	}

@@ -25,12 +25,14 @@ const nameColumns = 4
 // printNarrowTable prints what is open in columns, and the rest in lines below each row.
 func printNarrowTable(out io.Writer, rows []redrive.Row) {
 	now := time.Now()
-	cells := [][]string{
-		{"DEAD-LETTER TOPIC", "SOURCE TOPIC", "GROUP", "REASON", "FAILED", "OPEN", "UNCONFIRMED", "AGE OF OLDEST OPEN"},
-	}
+	ifRetries := newRetryCellFilter(rows)
+	cells := [][]string{slices.Concat(
+		[]string{"DEAD-LETTER TOPIC", "SOURCE TOPIC", "GROUP", "REASON", "FAILED", "OPEN", "UNCONFIRMED"},
+		ifRetries("SCHEDULED"), []string{"AGE OF OLDEST OPEN"})}
 	for _, r := range rows {
 		cells = append(cells, slices.Concat(nameCells(&r), []string{fmt.Sprint(r.Records.Failed)},
-			stateCells(&r, r.Records.Open, r.Records.Unconfirmed), []string{formatAge(now, r.OldestOpen)}))
+			stateCells(&r, r.Records.Open, r.Records.Unconfirmed), ifRetries(stateCells(&r, r.Scheduled)...),
+			[]string{formatAge(now, r.OldestOpen)}))
 	}
 
 	widths := fitColumnWidths(cells)
@@ -51,6 +53,9 @@ func describeRow(r *redrive.Row, now time.Time) []string {
 		sentences = append(sentences, english.JoinWithAnd(closed)+".")
 	}
 
+	for _, phrase := range describeRetries(r, now) {
+		sentences = append(sentences, english.Capitalize(phrase)+".")
+	}
 	if r.Records.Failed == 0 {
 		sentences = append(sentences, "These records have other dead letters too, and are counted in those rows.")
 	}

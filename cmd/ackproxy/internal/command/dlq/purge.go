@@ -35,8 +35,8 @@ func newPurgeCmd() *cobra.Command {
 		Long: `Delete the dead letters that are replayed, discarded or accepted. With --filter, delete only those
 that match. The command shows what it will do, and asks first. It cannot be undone.
 
-Open and unconfirmed dead letters stay. To erase a customer, run "dlq discard" and then this
-command, with the same filter.
+Open, unconfirmed and scheduled dead letters stay. The past rounds of a job are deleted like replayed
+dead letters. To erase a customer, run "dlq discard" and then this command, with the same filter.
 
 Kafka can delete records only from the start of a partition. So the command first copies the dead
 letters that stay to the end of their partition. You can interrupt it, and run it again.
@@ -84,7 +84,7 @@ Exit codes:
 		run.cmd = cmd
 		chosen := spoolSelection{cluster: flags.cluster, topic: o.Topic, filter: o.Filter, withoutPayload: o.Filter}
 		chosen.withSpares = true
-		return runThenFailIfSpooled(cmd, location, chosen, func() error { return run.purge(o) })
+		return runThenFailIfUnseen(cmd, location, chosen, func() error { return run.purge(o) })
 	}
 	return cmd
 }

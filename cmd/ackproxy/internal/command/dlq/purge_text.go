@@ -56,6 +56,7 @@ func printKeptRecords(out io.Writer, plan redrive.PurgeResult) {
 	}{
 		{kept.Open, "dead letter", "open"},
 		{kept.Unconfirmed, "dead letter", "unconfirmed"},
+		{kept.Scheduled, "dead letter", "scheduled for a round"},
 		{kept.Filtered, "dead letter", "not chosen by the filter"},
 		{kept.OnlyPayload, "dead letter", "needed for the payload, which another group's dead letter of the record lacks"},
 		{kept.HigherCount, "dead letter", "needed for the delivery count, without which an unconfirmed one would be open"},
@@ -70,8 +71,12 @@ func printKeptRecords(out io.Writer, plan redrive.PurgeResult) {
 // printUnerasedMatches is for a user who wants all that matches a filter to be gone.
 func printUnerasedMatches(out io.Writer, cmd *cobra.Command, plan redrive.PurgeResult) {
 	if n := plan.MatchingNotClosed; n > 0 && cmd.Flags().Changed("filter") {
+		noun := "open or unconfirmed dead letter"
+		if plan.Kept.Scheduled > 0 {
+			noun = "open, unconfirmed or scheduled dead letter"
+		}
 		fmt.Fprintf(out, "The filter also matches %s. To delete %s too, first run:\n  %s\n",
-			english.Count(n, "open or unconfirmed dead letter"), english.OneOrMany(n, "it", "them"),
+			english.Count(n, noun), english.OneOrMany(n, "it", "them"),
 			suggestDLQCommand(cmd, "discard", cli.GivenFlags(cmd, "topic", "filter")...))
 	}
 	if n := plan.Unchecked; n > 0 {

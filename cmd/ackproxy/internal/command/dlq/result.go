@@ -39,6 +39,8 @@ func printRedriveResult(cmd *cobra.Command, r redrive.Result) {
 		"of these jobs had finished after its lock expired, and runs again",
 		"of these jobs had finished after their lock expired, and run again")
 	printSkipped(out, r)
+	printCountIfPositive(out, r.Scheduled,
+		"left for the scheduler: scheduled for a round. To replay scheduled dead letters now, add --include scheduled")
 	printCountIfPositive(out, r.Younger, "left for a later run: too new for --filter older")
 	printCountIfPositive(out, r.Filtered, "not selected by the filters")
 	printCountIfPositive(out, r.Duplicates, "not needed: the job is already replayed")
@@ -185,6 +187,9 @@ func printRetryCommands(cmd *cobra.Command, r redrive.Result, startedAt time.Tim
 	if r.Topic != "" && r.Unsettled() > 0 && !r.DryRun && !r.Limited && !mayHideFailedJobs {
 		notNewer := "older=" + startedAt.UTC().Format(time.RFC3339Nano) // replayed jobs may fail again meanwhile
 		discard := append(cli.GivenFlags(cmd, "topic", "filter"), "--filter", notNewer, "--dry-run")
+		if r.Scheduled > 0 { // a discard would end their retries
+			discard = slices.Insert(discard, len(discard)-1, "--filter", "state!=scheduled")
+		}
 		cmd.PrintErrln("If the skipped jobs need not run, discard their dead letters. To preview that:")
 		cmd.PrintErrln("  " + suggestDLQCommand(cmd, "discard", discard...))
 	}

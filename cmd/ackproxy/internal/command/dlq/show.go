@@ -17,6 +17,7 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/suggest"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
+	"github.com/ackproxy/ackproxy/internal/inspect/source"
 	"github.com/ackproxy/ackproxy/internal/util/english"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/dlq/letter"
@@ -36,9 +37,11 @@ func newShowCmd() *cobra.Command {
 		Long: `Print ten dead letters, the open ones first: why each failed, who had it, what has become of it, and
 its key, headers and value. A heading names the source record, as TOPIC/PARTITION/OFFSET.
 
+A job with scheduled retries is printed once: its outcome, its latest rounds, and its latest dead letter.
+
 Binary data is shown as hex, control characters are escaped, and fields are cut after 16 KiB.
 -o json has the exact bytes, in key_base64 and value_base64. With -o json or --limit 0, the dead
-letters come in the order of their topics.` + clusterHelp + filterHelp + `
+letters come in the order of their topics, one for each round.` + clusterHelp + filterHelp + `
 
 Exit codes:
   0  the dead letters were printed, or none matches
@@ -82,23 +85,45 @@ type shownDeadLetter struct {
 
 // showDeadLetter prints a dead letter, defers it behind the open ones, or stops the reading if the limit is reached.
 func (i *inspection) showDeadLetter(l *redrive.Letter, record *kgo.Record) error {
-	i.matched++
 	if i.limit > 0 && i.shown == i.limit {
+		i.matched++
 		i.truncated = true
 		return nil
 	}
 
+	if i.isPartOfJob(l) {
+		if i.jobs.add(l, i.limit, func() *shownDeadLetter { return newShownDeadLetter(new(*l), cloneRecord(record)) }) {
+			i.matched++
+		}
+		return nil
+	}
+
+	i.matched++
 	if i.format == cli.FormatJSON {
 		i.shown++
 		return cli.WriteJSON(i.cmd.OutOrStdout(), newShownDeadLetter(l, record))
 	}
 	if !i.shouldDefer(l) {
-		return i.printShownText(newShownDeadLetter(l, record).formatText(i.explainCommand(l)))
+		return i.printShownText(newShownDeadLetter(l, record).formatText(i.explainCommand(l), nil))
 	}
 	if i.shown+len(i.deferred) < i.limit { // as text, because the record would keep its fetch response in memory
-		i.deferred = append(i.deferred, newShownDeadLetter(l, record).formatText(i.explainCommand(l)))
+		i.deferred = append(i.deferred, newShownDeadLetter(l, record).formatText(i.explainCommand(l), nil))
 	}
 	return nil
+}
+
+// isPartOfJob reports whether a dead letter is printed together with the other rounds of its job.
+func (i *inspection) isPartOfJob(l *redrive.Letter) bool {
+	return hasRounds(l) && i.limit > 0 && i.format != cli.FormatJSON
+}
+
+// cloneRecord returns a payload that keeps no fetch response in memory.
+func cloneRecord(record *kgo.Record) *kgo.Record {
+	cloned := &kgo.Record{Key: bytes.Clone(record.Key), Value: bytes.Clone(record.Value)}
+	for _, h := range record.Headers {
+		cloned.Headers = append(cloned.Headers, kgo.RecordHeader{Key: strings.Clone(h.Key), Value: bytes.Clone(h.Value)})
+	}
+	return cloned
 }
 
 // shouldDefer reports whether a dead letter is printed only if the open dead letters leave room for it.
@@ -108,6 +133,15 @@ func (i *inspection) shouldDefer(l *redrive.Letter) bool {
 }
 
 func (i *inspection) printDeferredDeadLetters() {
+	formatJobs := func(jobs []*shownJob) (texts []string) {
+		for _, job := range jobs {
+			texts = append(texts, job.latest.formatText(i.explainCommand(job.latest.Letter), job.formatRounds()))
+		}
+		return texts
+	}
+	open, others := i.jobs.inOrder()
+	i.deferred = slices.Concat(formatJobs(open), formatJobs(others), i.deferred)
+
 	for _, text := range i.deferred {
 		if i.shown < i.limit && i.outputErr == nil {
 			i.outputErr = i.printShownText(text)
@@ -150,7 +184,12 @@ func (i *inspection) explainCommand(l *redrive.Letter) string {
 		return ""
 	}
 
-	args := []string{"explain", fmt.Sprintf("%s/%d/%d", l.Topic, l.SourcePartition, l.SourceOffset)}
+	record := firstRecordOf(l)
+	if _, err := source.ParseRecord(record); l.Job != "" && (err != nil || strings.HasPrefix(record, "-")) {
+		return ""
+	}
+
+	args := []string{"explain", record}
 	if l.Group != "" {
 		args = append(args, suggest.Flag("--group", l.Group)...)
 	}
@@ -174,7 +213,9 @@ func describeWorker(l *redrive.Letter) string {
 // describeStatus says what has become of a dead letter's record, in the order in which it happened.
 func describeStatus(l *redrive.Letter) string {
 	var events []string
-	if l.ReturnedTo != "" {
+	if wasSentByScheduler(l) {
+		events = append(events, strings.TrimSpace(formatOutcomeColumn(l))+describeActor("", l.ReplayedAt))
+	} else if l.ReturnedTo != "" {
 		target := term.Visible(cmp.Or(l.Copies, l.ReturnedTo))
 		if len(strings.Split(l.Copies, ",")) < len(strings.Split(l.ReturnedTo, ",")) { // an old replay names no copy
 			target = term.Visible(l.ReturnedTo)
@@ -204,7 +245,7 @@ func describeActor(user string, at time.Time) (text string) {
 	return text
 }
 
-func (l *shownDeadLetter) formatText(explainCommand string) string {
+func (l *shownDeadLetter) formatText(explainCommand string, rounds []string) string {
 	var out strings.Builder
 	printField := func(name, text string) {
 		if text != "" {
@@ -212,8 +253,18 @@ func (l *shownDeadLetter) formatText(explainCommand string) string {
 		}
 	}
 
-	fmt.Fprintf(&out, "%s, dead letter at %s\n",
-		formatSourceRecord(l.Topic, l.SourcePartition, l.SourceOffset), formatDeadLetterLocation(l.Letter))
+	heading := formatSourceRecord(l.Topic, l.SourcePartition, l.SourceOffset)
+	if l.Job != "" {
+		heading = fmt.Sprintf("%s, in round %d as %s", term.Visible(l.Job), l.Rounds, heading)
+	}
+	fmt.Fprintf(&out, "%s, dead letter at %s\n", heading, formatDeadLetterLocation(l.Letter))
+	if hasRounds(l.Letter) {
+		printField("status", describeStatus(l.Letter))
+	}
+	for _, line := range rounds {
+		printField("failed", line)
+	}
+
 	printField("group", term.Visible(l.Group))
 	printField("time", l.Time.UTC().Format(time.RFC3339))
 	printField("reason", term.Visible(l.Reason))
@@ -222,7 +273,9 @@ func (l *shownDeadLetter) formatText(explainCommand string) string {
 	if l.DeliveryCount > 0 {
 		printField("attempts", fmt.Sprint(l.DeliveryCount))
 	}
-	printField("status", describeStatus(l.Letter))
+	if !hasRounds(l.Letter) {
+		printField("status", describeStatus(l.Letter))
+	}
 	printField("note", term.Visible(l.DiscardNote))
 	printField("history", explainCommand)
 

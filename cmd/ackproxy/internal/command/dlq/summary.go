@@ -45,12 +45,13 @@ func (i *inspection) printSummary(readAll bool) error {
 
 func (i *inspection) printRows(out io.Writer, rows []redrive.Row, readAll bool) {
 	slices.SortStableFunc(rows, func(a, b redrive.Row) int {
-		return cmp.Or(cmp.Compare(b.Records.Open, a.Records.Open), cmp.Compare(b.Unconfirmed, a.Unconfirmed))
+		return cmp.Or(cmp.Compare(b.Records.Open, a.Records.Open), cmp.Compare(b.Unconfirmed, a.Unconfirmed),
+			cmp.Compare(b.Scheduled, a.Scheduled))
 	})
 	if term.IsTerminal(out) {
-		printNarrowTable(out, rows)
+		printNarrowTable(out, withoutEarlierRounds(rows))
 	} else {
-		printWideTable(out, rows)
+		printWideTable(out, withoutEarlierRounds(rows))
 	}
 
 	var total redrive.RecordCounts
@@ -65,10 +66,14 @@ func (i *inspection) printRows(out io.Writer, rows []redrive.Row, readAll bool) 
 	case i.historyUnknown:
 		fmt.Fprintf(out, "It is not known which dead letters are still open, because topic %q could not be read.\n",
 			redrive.HistoryTopic)
+	case total.Open+total.Unconfirmed == 0 && total.Scheduled > 0:
+		fmt.Fprintln(out, "None of these dead letters is open, but not all jobs have finished. The command has read "+
+			i.describePlace()+".")
 	case total.Open+total.Unconfirmed == 0:
 		fmt.Fprintln(out, "None of these dead letters is open. The command has read "+i.describePlace()+".")
 	}
 
+	printScheduledRows(out, rows)
 	printAcceptedLateRows(out, rows)
 	i.printDeletionTimes(out, rows)
 	i.printUnconfirmedRows(out, rows)
@@ -83,8 +88,13 @@ func describeTotal(total redrive.RecordCounts) string {
 	case total.Unknown > 0:
 		return fmt.Sprintf("%s = %d open + %d in an unknown state.", failed, total.Open, total.Unknown)
 	}
-	return fmt.Sprintf("%s = %d open + %d unconfirmed + %d replayed + %d discarded + %d accepted later.",
-		failed, total.Open, total.Unconfirmed, total.Replayed, total.Discarded, total.Accepted)
+
+	scheduled := ""
+	if total.Scheduled > 0 {
+		scheduled = fmt.Sprintf(" + %d scheduled", total.Scheduled)
+	}
+	return fmt.Sprintf("%s = %d open + %d unconfirmed%s + %d replayed + %d discarded + %d accepted later.",
+		failed, total.Open, total.Unconfirmed, scheduled, total.Replayed, total.Discarded, total.Accepted)
 }
 
 // describePlace keeps an all-clear from seeming to cover the topics that the brokers hide, which they do without a sign.
@@ -115,8 +125,13 @@ func (i *inspection) describeNoDeadLetters() string {
 // printWideTable has one line for each row, for scripts.
 func printWideTable(out io.Writer, rows []redrive.Row) {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "DEAD-LETTER TOPIC\tSOURCE TOPIC\tGROUP\tREASON\tFAILED\tOPEN\tUNCONFIRMED\tREPLAYED\tDISCARDED\t"+
-		"ACCEPTED\tAGE OF OLDEST OPEN\tAGE OF NEWEST\tSTORED IN\tPAYLOAD\tREPLAYED TO\tMESSAGE")
+	ifRetries := newRetryCellFilter(rows)
+	fmt.Fprintln(w, strings.Join(slices.Concat(
+		[]string{"DEAD-LETTER TOPIC", "SOURCE TOPIC", "GROUP", "REASON", "FAILED", "OPEN", "UNCONFIRMED"},
+		ifRetries("SCHEDULED"),
+		[]string{"REPLAYED", "DISCARDED", "ACCEPTED", "AGE OF OLDEST OPEN", "AGE OF NEWEST", "STORED IN", "PAYLOAD"},
+		[]string{"REPLAYED TO", "MESSAGE"},
+		ifRetries("RETRIES")), "\t"))
 
 	now := time.Now()
 	for _, r := range rows {
@@ -124,11 +139,14 @@ func printWideTable(out io.Writer, rows []redrive.Row) {
 		fmt.Fprintln(w, strings.Join(slices.Concat(
 			nameCells(&r),
 			[]string{fmt.Sprint(c.Failed)},
-			stateCells(&r, c.Open, c.Unconfirmed, c.Replayed, c.Discarded, c.Accepted),
+			stateCells(&r, c.Open, c.Unconfirmed),
+			ifRetries(stateCells(&r, c.Scheduled)...),
+			stateCells(&r, c.Replayed, c.Discarded, c.Accepted),
 			[]string{
 				formatAge(now, r.OldestOpen), formatAge(now, r.Newest), formatStorageColumn(r.Where, r.Cluster, r.Refused),
 				formatPayloadColumn(r.Payload), visibleOrDash(r.ReturnedTo), formatMessageColumn(&r),
-			}), "\t"))
+			},
+			ifRetries(cmp.Or(strings.Join(describeRetries(&r, now), "; "), "-"))), "\t"))
 	}
 	w.Flush()
 }
