@@ -55,6 +55,7 @@ type Story struct {
 	DiscardedBy  []string // users, as the history claims
 	DiscardNote  string
 	Copies       []Copy
+	Job          *Job // nil unless the record has scheduled retries
 
 	latest Latest
 	scope  Scope

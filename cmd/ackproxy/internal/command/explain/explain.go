@@ -40,7 +40,8 @@ topic with your credentials, and shows the key and the history of each record th
 For a group of the partition that has no delivery of the record, explain says why: for example, that
 it waits behind a blocked offset. The audit log gives only part of the reason. With a search, -c,
 --from, --bootstrap-server or --command-config, explain also queries the brokers for details and
-further groups, and for replays of the record.
+further groups, and for replays of the record. If the record has scheduled retries, explain then
+begins with the outcome of its job, and lists the rounds.
 
 TOPIC is the name or the id of a topic. The form orders-3@1048 works, too. Times are local; set
 TZ=UTC to see UTC.

@@ -49,4 +49,9 @@ func (e *explainer) addReplayHistory(ctx context.Context, results []*explanation
 	}
 
 	e.addCopies(ctx, opts, unaccepted)
+	for _, s := range unaccepted {
+		if s.ReplaysKnown {
+			e.addJob(ctx, opts, s)
+		}
+	}
 }

@@ -35,6 +35,7 @@ type Explained struct {
 	DiscardedBy    string                `json:"discarded_by,omitempty"` // users, separated by commas
 	DiscardNote    string                `json:"discard_note,omitempty"`
 	Copies         []ExplainedCopy       `json:"copies,omitempty"`
+	Job            *ExplainedJob         `json:"job,omitempty"`
 }
 
 // ExplainedCopy is the JSON form of a replayed record's copy.
@@ -73,6 +74,7 @@ func ExplainWithoutEvents(s *story.Story) Explained {
 		DiscardedBy:    strings.Join(s.DiscardedBy, ","),
 		DiscardNote:    s.DiscardNote,
 		Copies:         explainCopies(s.Copies),
+		Job:            explainJob(s.Job),
 	}
 }
 

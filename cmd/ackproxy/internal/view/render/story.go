@@ -92,8 +92,12 @@ func (w *storyWriter) renderStory() string {
 	}
 
 	title := fmt.Sprintf("%s/%d/%d", term.Visible(topic), r.Partition, r.Offset)
-	w.text.WriteString(w.look.Paint(term.Bold, title) + " in " + english.Named("group", r.Group) + ": " +
-		w.look.Paint(stateLabels[s.State].style, Headline(s)) + "\n")
+	title = w.look.Paint(term.Bold, title) + " in " + english.Named("group", r.Group)
+	if s.Job != nil {
+		w.writeJob(title)
+	}
+
+	w.text.WriteString(title + ": " + w.look.Paint(stateLabels[s.State].style, Headline(s)) + "\n")
 	w.writeWrapped(0, term.Plain, "", summarizeStory(s))
 	w.text.WriteByte('\n')
 	w.writeTimeline(s)
