@@ -649,7 +649,7 @@ tests:
           - exp_labels: {severity: ticket, group: g, topic: t}
             exp_annotations:
               summary: 'Dead letters of g on t have been open for 1h 4m 0s'
-              action: 'Run ackproxy dlq inspect --filter state=open. Fix the cause and replay them, or discard them.'
+              action: 'Run ackproxy dlq inspect --filter state=open. Fix the cause and replay them, or discard them. Overdue retries need only their scheduler and their group.'
               runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#deadlettersopen
       - alertname: DeadLettersOpen
         eval_time: 110m
@@ -657,7 +657,7 @@ tests:
           - exp_labels: {severity: ticket, group: g, topic: t}
             exp_annotations:
               summary: 'Dead letters of g on t have been open for 1h 49m 0s'
-              action: 'Run ackproxy dlq inspect --filter state=open. Fix the cause and replay them, or discard them.'
+              action: 'Run ackproxy dlq inspect --filter state=open. Fix the cause and replay them, or discard them. Overdue retries need only their scheduler and their group.'
               runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#deadlettersopen
       - alertname: DeadLettersOpen
         eval_time: 125m
@@ -665,7 +665,7 @@ tests:
           - exp_labels: {severity: ticket, group: g, topic: t}
             exp_annotations:
               summary: 'Dead letters of g on t have been open for 2h 4m 0s'
-              action: 'Run ackproxy dlq inspect --filter state=open. Fix the cause and replay them, or discard them.'
+              action: 'Run ackproxy dlq inspect --filter state=open. Fix the cause and replay them, or discard them. Overdue retries need only their scheduler and their group.'
               runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#deadlettersopen
       - alertname: DeadLettersOpen
         eval_time: 132m

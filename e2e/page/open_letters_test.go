@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/ackproxy/ackproxy/internal/testkit/testenv"
+	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/dlq/letter"
 )
 
@@ -18,6 +19,11 @@ func (in *incident) writeDeadLetter(dead letter.Letter) {
 	dead.Payload = letter.Omitted
 	dead.Time = time.Now().Add(-3 * time.Hour)
 	record := &kgo.Record{Topic: "dlq.earlier"}
+	if dead.Retry != nil {
+		dead.Payload = letter.Full
+		dead.Source = &policy.Record{}
+		record.Topic = "ackproxy-scheduled.dlq.earlier"
+	}
 	for _, h := range dead.Headers(letter.KIP1191) {
 		record.Headers = append(record.Headers, kgo.RecordHeader(h))
 	}
@@ -64,6 +70,40 @@ func TestOpenDeadLetters(t *testing.T) {
 		awaitText(t, ctx, "#open-dead-letters", `^Open dead letters not counted run ackproxy report -c FILE$`)
 		checkLacks(t, ctx, "#groups", "healthy")
 	})
+}
+
+func TestScheduledDeadLetters(t *testing.T) {
+	testenv.Needs(t, "Chromium")
+	t.Parallel()
+	in := startIncidentWith(t, toAuditTopic, "billing", "mail", "slow")
+	for _, group := range []string{"billing", "mail", "slow"} {
+		in.work(group, 5, accept)
+	}
+
+	_, err := kadm.NewClient(in.producer).CreateTopics(t.Context(), 1, 1, nil, "dlq.earlier", "ackproxy-scheduled.dlq.earlier")
+	must(t, err)
+	schedule := func(group string, offset int64, dueIn time.Duration) {
+		retry := letter.Retry{Due: time.Now().Add(dueIn)}
+		in.writeDeadLetter(letter.Letter{Group: group, Offset: offset, Reason: letter.ClientReject, Retry: &retry})
+	}
+	schedule("billing", 0, 150*time.Minute)
+	schedule("billing", 1, 5*time.Hour)
+	schedule("slow", 0, -2*time.Hour)
+	schedule("slow", 1, time.Hour)
+	schedule("idle", 0, time.Hour)
+
+	ctx := browser(t, in.startLive()+"?group=billing")
+	awaitText(t, ctx, "#scheduled-dead-letters", `^Scheduled retries 2 the next in 2 h`)
+	awaitText(t, ctx, "#open-dead-letters", `^Open dead letters 0$`)
+	awaitText(t, ctx, rowOf("billing"), `^billing 2 scheduled retries healthy$`)
+	awaitText(t, ctx, rowOf("slow"), `^slow 1 open dead letter, 1 scheduled retry$`)
+	awaitText(t, ctx, rowOf("idle"), `^idle 1 scheduled retry`)
+	checkLacks(t, ctx, "#attention-title", "need a decision")
+	photograph(t, ctx, "scheduled-dead-letters", "header")
+
+	submit(t, ctx, "mail")
+	awaitText(t, ctx, "#summary", `^mail`)
+	checkLacks(t, ctx, "#summary", "Scheduled")
 }
 
 // rowOf returns the selector of a group without findings in the list.

@@ -31,15 +31,20 @@ func (f *From) DeadLetterClusters(cmd *cobra.Command, sourceFile string) ([]open
 	}
 
 	byAddresses := map[string]*openletters.Cluster{}
-	add := func(cluster kafkaclient.Cluster, scheme dlqname.Scheme) {
+	add := func(cluster kafkaclient.Cluster, scheme dlqname.Scheme) *openletters.Cluster {
 		if names, _ := cmd.Flags().GetStringSlice(dlqTopicFlag); len(names) > 0 {
 			scheme = dlqname.Scheme{Templates: names}
 		}
 		key := strings.Join(slices.Sorted(slices.Values(cluster.Bootstrap)), ",")
 		if byAddresses[key] == nil {
-			byAddresses[key] = &openletters.Cluster{Cluster: f.WithBackoff(cluster), ConfiguredLimit: c.ConfiguredLimits()}
+			byAddresses[key] = &openletters.Cluster{
+				Cluster:         f.WithBackoff(cluster),
+				ConfiguredLimit: c.ConfiguredLimits(),
+				SourceTopics:    c.SourceTopics(),
+			}
 		}
 		byAddresses[key].Schemes = append(byAddresses[key].Schemes, scheme)
+		return byAddresses[key]
 	}
 
 	for _, p := range c.Policies {
@@ -50,9 +55,12 @@ func (f *From) DeadLetterClusters(cmd *cobra.Command, sourceFile string) ([]open
 		if err := p.Settings().Err; err != nil {
 			return nil, UsageErrorf("policy %s: %w", p.Name, err)
 		}
-		for _, cluster := range append(slices.Collect(maps.Values(parsed.Clusters)), parsed.Cluster) {
+		for _, cluster := range parsed.Clusters {
 			add(RedirectCluster(cmd, c, kafkaclient.Cluster(cluster), ""), config.DLQScheme(&parsed))
 		}
+
+		main := add(RedirectCluster(cmd, c, kafkaclient.Cluster(parsed.Cluster), ""), config.DLQScheme(&parsed))
+		main.Schedules = append(main.Schedules, func(topic string) bool { return config.MayScheduleFor(&parsed, topic) })
 	}
 
 	if len(byAddresses) == 0 {

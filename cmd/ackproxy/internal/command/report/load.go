@@ -60,10 +60,21 @@ func deadLettersText(d *document) string {
 		return "New dead letters: not known."
 	}
 	letters := map[string]int64{}
+	var failedRounds int64
 	for _, t := range d.Topics {
 		letters[t.Group] += t.DeadLettered
+		if t.SourceTopic != "" {
+			failedRounds += t.DeadLettered
+		} else {
+			failedRounds += t.FailedRounds
+		}
 	}
-	return "New dead letters: " + formatSumWithTopGroup(d, letters) + "."
+
+	text := "New dead letters: " + formatSumWithTopGroup(d, letters)
+	if failedRounds > 0 {
+		text += ", " + english.GroupDigits(failedRounds) + " of them from retries of jobs that had failed before"
+	}
+	return text + "."
 }
 
 // formatSumWithTopGroup returns the sum of all groups. If the report has several, it names the one with the most.

@@ -1,6 +1,7 @@
 package report
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -26,6 +27,8 @@ type openDeadLetters struct {
 	Command string `json:"command,omitempty"` // for a shell; it lists them
 	// UnconfirmedCommand lists the unconfirmed dead letters.
 	UnconfirmedCommand string `json:"unconfirmed_command,omitempty"`
+	// ScheduledCommand lists the dead letters that wait for a round.
+	ScheduledCommand string `json:"scheduled_command,omitempty"`
 }
 
 // countOpenDeadLetters returns nil if there is nothing to say.
@@ -51,7 +54,7 @@ func (o *options) countOpenDeadLetters(cmd *cobra.Command, d *document, log *ana
 
 	var shown []openletters.GroupTopic
 	for _, t := range d.Topics {
-		shown = append(shown, openletters.GroupTopic{Group: t.Group, Topic: t.Topic})
+		shown = append(shown, openletters.GroupTopic{Group: t.Group, Topic: cmp.Or(t.SourceTopic, t.Topic)})
 	}
 
 	open := &openDeadLetters{Result: counter.Count(cli.ContextOf(cmd), shown)}
@@ -68,6 +71,9 @@ func (o *options) countOpenDeadLetters(cmd *cobra.Command, d *document, log *ana
 	}
 	if total, _ := open.SumUnconfirmed(); total > 0 {
 		open.UnconfirmedCommand = o.commandForDeadLetters(cmd, &open.Result, "unconfirmed")
+	}
+	if total, _ := open.SumScheduled(); total > 0 {
+		open.ScheduledCommand = o.commandForDeadLetters(cmd, &open.Result, "scheduled")
 	}
 	return open
 }
@@ -87,7 +93,9 @@ func (o *options) explainUncountedDeadLetters() *openDeadLetters {
 // showsCount applies --topic, which may be a topic's id. The groups of the report select nothing: the events of the
 // period lack a group that was renamed or deleted, or has been idle since a restart.
 func (o *options) showsCount(d *document, c *redrive.OpenCount) bool {
-	isShownTopic := slices.ContainsFunc(d.Topics, func(t findings.Topic) bool { return t.Topic == c.Topic })
+	isShownTopic := slices.ContainsFunc(d.Topics, func(t findings.Topic) bool {
+		return cmp.Or(t.SourceTopic, t.Topic) == c.Topic
+	})
 	return o.topic == "" || o.topic == c.Topic || isShownTopic
 }
 
@@ -114,6 +122,26 @@ func (p *printer) printOpenDeadLetters(open *openDeadLetters) {
 		return
 	}
 
+	p.printUndecidedDeadLetters(open)
+	p.printScheduledDeadLetters(open)
+}
+
+// printScheduledDeadLetters has no colour, because these dead letters need nobody.
+func (p *printer) printScheduledDeadLetters(open *openDeadLetters) {
+	scheduled, nextDue := open.SumScheduled()
+	if scheduled == 0 {
+		return
+	}
+
+	due := "now"
+	if wait := time.Until(nextDue); wait > 0 {
+		due = "in " + formatAge(wait)
+	}
+	subject := open.describeCount(func(c redrive.OpenCount) int64 { return c.Scheduled })
+	p.printWrapped(term.Plain, "", "", fmt.Sprintf("%s scheduled for a retry. The next is due %s.", subject, due))
+}
+
+func (p *printer) printUndecidedDeadLetters(open *openDeadLetters) {
 	total, oldest := open.Sum()
 	unconfirmed, oldestUnconfirmed := open.SumUnconfirmed()
 	switch {
@@ -130,6 +158,11 @@ func (p *printer) printOpenDeadLetters(open *openDeadLetters) {
 		subject := open.describeCount(func(c redrive.OpenCount) int64 { return c.Open })
 		sentences = append(sentences, fmt.Sprintf("%s open: neither replayed nor discarded. The oldest is from %s ago.",
 			subject, formatAge(time.Since(oldest))))
+	}
+	if slices.ContainsFunc(open.Counts, func(c redrive.OpenCount) bool { return c.AwaitingGroup > 0 }) {
+		subject := open.describeCount(func(c redrive.OpenCount) int64 { return c.AwaitingGroup })
+		sentences = append(sentences, subject+" open only because the group is stopped, paused or behind. "+
+			"Its retries go on without a replay once it takes records again.")
 	}
 	if unconfirmed > 0 {
 		subject := open.describeCount(func(c redrive.OpenCount) int64 { return c.Unconfirmed })

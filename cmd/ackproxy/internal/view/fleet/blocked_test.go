@@ -14,7 +14,7 @@ func TestBlockedSeriesEndsWithItsFinding(t *testing.T) {
 		out := make(chan prometheus.Metric, 100)
 		collectFindings(out, []findings.Finding{
 			{Kind: findings.Blocked, Group: "billing", Topic: "orders", Partition: new(int32(0)), Ongoing: ongoing},
-		})
+		}, nil)
 		close(out)
 
 		exists := false

@@ -26,7 +26,7 @@ var (
 	countedDesc = registerDesc("open_dead_letters_counted",
 		"1 while the count of open dead letters is current, and no DLQ topic is known to be missing from it. Otherwise 0.")
 	openDesc = registerDesc("open_dead_letters",
-		"Records whose dead letter is neither replayed, discarded nor accepted later, without the unconfirmed ones. Absent if there has been no dead letter, and while the number is unknown.",
+		"Records whose dead letter is neither replayed, discarded nor accepted later, without the unconfirmed and scheduled ones. Absent if there has been no dead letter, and while the number is unknown.",
 		"group", "topic")
 	oldestOpenDesc = registerDesc("oldest_open_dead_letter_timestamp_seconds",
 		"When the oldest open dead letter was written, in seconds since 1970. Absent if there is none, and while that is unknown.",
@@ -36,6 +36,12 @@ var (
 		"group", "topic")
 	oldestUnconfirmedDesc = registerDesc("oldest_unconfirmed_dead_letter_timestamp_seconds",
 		"When the oldest unconfirmed dead letter was written, in seconds since 1970. Absent if there is none, and while that is unknown.",
+		"group", "topic")
+	scheduledDesc = registerDesc("scheduled_dead_letters",
+		"Records that wait for the next round of a scheduled retry. They do not count as open. Absent if there are none, and while the number is unknown.",
+		"group", "topic")
+	nextDueDesc = registerDesc("next_due_dead_letter_timestamp_seconds",
+		"When the first scheduled dead letter is due, in seconds since 1970. Absent if there is none, and while that is unknown.",
 		"group", "topic")
 )
 
@@ -70,6 +76,11 @@ func (w *deadLetterWatcher) byGroup() live.OpenDeadLetters {
 		if count.Open > 0 && (sum.Open == 0 || count.Oldest.Before(sum.Oldest)) {
 			sum.Oldest = count.Oldest
 		}
+		if count.Scheduled > 0 && (sum.Scheduled == 0 || count.NextDue.Before(sum.NextDue)) {
+			sum.NextDue = count.NextDue
+		}
+		sum.Scheduled += count.Scheduled
+		sum.AwaitingGroup += count.AwaitingGroup
 		sum.Open += count.Open
 		sum.Unconfirmed += count.Unconfirmed
 		groups[count.Group] = sum
@@ -135,15 +146,21 @@ func (p *Page) collectOpenDeadLetters(out chan<- prometheus.Metric) {
 
 	open := newLetterGauges()
 	unconfirmed := newLetterGauges()
+	scheduled := newLetterGauges()
 	for _, count := range result.Counts {
 		labels := labelValues{optionalLabel(count.Group), metriclabel.Of(count.Topic)}
 		open.add(labels, count.Open, count.Oldest)
 		unconfirmed.add(labels, count.Unconfirmed, count.OldestUnconfirmed)
+		if count.Scheduled > 0 {
+			scheduled.add(labels, count.Scheduled, count.NextDue)
+		}
 	}
 	open.records.emitMetrics(out, openDesc, 2)
 	open.oldest.emitMetrics(out, oldestOpenDesc, 2)
 	unconfirmed.records.emitMetrics(out, unconfirmedDesc, 2)
 	unconfirmed.oldest.emitMetrics(out, oldestUnconfirmedDesc, 2)
+	scheduled.records.emitMetrics(out, scheduledDesc, 2)
+	scheduled.oldest.emitMetrics(out, nextDueDesc, 2)
 }
 
 // letterGauges has the metrics of the dead letters in one state.

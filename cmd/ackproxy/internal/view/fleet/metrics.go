@@ -74,9 +74,9 @@ func (p *Page) Collect(out chan<- prometheus.Metric) {
 	p.collectLag(out)
 	p.collectOpenDeadLetters(out)
 	report := p.live.Report()
-	collectFindings(out, report.Findings)
+	collectFindings(out, report.Findings, newTopicLabels(report.Topics))
 	collectLossesAndDeadLetters(out, report)
-	collectChecks(out, report.Topics)
+	collectChecks(out, joinRetryTopics(report.Topics))
 
 	if p.monitor == nil {
 		return
@@ -185,7 +185,7 @@ func collectChecks(out chan<- prometheus.Metric, topics []findings.Topic) {
 	checks.emitMetrics(out, checkDesc, 4)
 }
 
-func collectFindings(out chan<- prometheus.Metric, found []findings.Finding) {
+func collectFindings(out chan<- prometheus.Metric, found []findings.Finding, topics topicLabels) {
 	counts := gauges{}
 	blocked := gauges{}
 	for _, kind := range findings.Kinds {
@@ -194,7 +194,7 @@ func collectFindings(out chan<- prometheus.Metric, found []findings.Finding) {
 
 	ongoing := maps.Clone(counts)
 	for _, f := range found {
-		labels := labelValues{string(f.Kind), optionalLabel(f.Group), optionalLabel(f.Topic), optionalLabel(f.Proxy)}
+		labels := labelValues{string(f.Kind), optionalLabel(f.Group), topics.of(f.Group, f.Topic), optionalLabel(f.Proxy)}
 		if _, known := counts[labels]; !known && len(counts) >= maxSeries {
 			labels = labelValues{string(f.Kind)}
 		}
@@ -227,6 +227,7 @@ func causeLabel(f *findings.Finding) string {
 }
 
 func collectLossesAndDeadLetters(out chan<- prometheus.Metric, report *findings.Report) {
+	topics := newTopicLabels(report.Topics)
 	lost := gauges{}
 	for _, f := range report.Findings {
 		// those have a dead letter, and an alert of their own
@@ -234,7 +235,7 @@ func collectLossesAndDeadLetters(out chan<- prometheus.Metric, report *findings.
 			continue
 		}
 		for cause, records := range f.Causes {
-			labels := labelValues{optionalLabel(f.Group), optionalLabel(f.Topic), optionalLabel(f.Proxy), string(cause)}
+			labels := labelValues{optionalLabel(f.Group), topics.of(f.Group, f.Topic), optionalLabel(f.Proxy), string(cause)}
 			if len(lost) >= maxSeries {
 				labels = labelValues{3: string(cause)}
 			}
@@ -247,7 +248,7 @@ func collectLossesAndDeadLetters(out chan<- prometheus.Metric, report *findings.
 	deadLetters := gauges{}
 	for _, t := range report.Topics {
 		if t.DeadLettered > 0 && len(deadLetters) < maxSeries {
-			deadLetters[labelValues{metriclabel.Of(t.Group), metriclabel.Of(t.Topic)}] += float64(t.DeadLettered)
+			deadLetters[labelValues{metriclabel.Of(t.Group), topics.of(t.Group, t.Topic)}] += float64(t.DeadLettered)
 		}
 	}
 	deadLetters.emitMetrics(out, deadLetteredDesc, 2)

@@ -70,7 +70,7 @@ func (m *model) buildGroupDirectory(s *overview, q *query, proxies *roster.Roste
 	pauses := findPauseRules(proxies, s.at)
 	namedInPauses := pauses.namedGroups()
 	// Dead letters and pauses outlast a group's events.
-	for _, group := range slices.AppendSeq(letters.groupsNeedingDecision(), maps.Keys(namedInPauses)) {
+	for _, group := range slices.AppendSeq(letters.groupsWithDeadLetters(), maps.Keys(namedInPauses)) {
 		found[group] = found[group] || strings.Contains(strings.ToLower(group), text)
 	}
 

@@ -18,6 +18,10 @@ type GroupDeadLetters struct {
 	Open        int64
 	Unconfirmed int64     // not among Open: their records may have been delivered again
 	Oldest      time.Time // of Open
+
+	AwaitingGroup int64     // the part of Open that is overdue, because the group is stopped, paused or behind
+	Scheduled     int64     // not among Open: they wait for a round
+	NextDue       time.Time // of Scheduled
 }
 
 type openLettersView struct {
@@ -25,6 +29,11 @@ type openLettersView struct {
 	Unconfirmed int64 `json:"unconfirmed,omitempty"`
 	OldestMs    int64 `json:"oldest_ms,omitempty"` // its age
 	IsComplete  bool  `json:"complete"`            // otherwise there may be more
+
+	AwaitingGroup int64 `json:"awaiting_group,omitempty"`
+	Scheduled     int64 `json:"scheduled,omitempty"`
+	NextDueMs     int64 `json:"next_due_ms,omitempty"` // the time until then; 0: it is due
+
 	// IsNeverCounted says that there may be dead letters, and that this page does not count them.
 	IsNeverCounted bool `json:"never_counted,omitempty"`
 }
@@ -54,18 +63,24 @@ func (o *openLetters) viewOf(group string, now time.Time) *openLettersView {
 	v := &openLettersView{
 		Records:        own.Open,
 		Unconfirmed:    own.Unconfirmed,
+		AwaitingGroup:  own.AwaitingGroup,
+		Scheduled:      own.Scheduled,
 		IsComplete:     o.IsComplete,
 		IsNeverCounted: !o.isCounted,
 	}
 	if own.Open > 0 {
 		v.OldestMs = now.Sub(own.Oldest).Milliseconds()
 	}
+	if own.Scheduled > 0 {
+		v.NextDueMs = max(own.NextDue.Sub(now), 0).Milliseconds()
+	}
 	return v
 }
 
-func (o *openLetters) groupsNeedingDecision() (groups []string) {
+// groupsWithDeadLetters returns the groups whose dead letters are not all closed.
+func (o *openLetters) groupsWithDeadLetters() (groups []string) {
 	for group, own := range o.ByGroup {
-		if group != "" && own.Open+own.Unconfirmed > 0 {
+		if group != "" && own.Open+own.Unconfirmed+own.Scheduled > 0 {
 			groups = append(groups, group)
 		}
 	}

@@ -151,7 +151,7 @@ func (m *model) searchableNames(proxies roster.Roster, letters openLetters) (nam
 		add("member", actor.id, actor.group)
 	}
 
-	for _, group := range letters.groupsNeedingDecision() {
+	for _, group := range letters.groupsWithDeadLetters() {
 		add("group", group, group)
 	}
 	for group := range findPauseRules(&proxies, time.Now()).namedGroups() {

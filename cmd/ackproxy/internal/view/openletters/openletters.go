@@ -14,6 +14,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/kafka/dlqname"
 	"github.com/ackproxy/ackproxy/internal/kafka/kafkaclient"
 	"github.com/ackproxy/ackproxy/internal/util/english"
+	"github.com/ackproxy/ackproxy/internal/wiring"
 	"github.com/ackproxy/ackproxy/policy/dlq/redrive"
 )
 
@@ -25,6 +26,9 @@ type Cluster struct {
 	kafkaclient.Cluster
 	Schemes         []dlqname.Scheme
 	ConfiguredLimit redrive.ConfiguredLimit // may be nil
+	SourceTopics    wiring.SourceTopics
+	// Schedules has a function for each policy. It reports whether a dead-letter topic has a scheduled one.
+	Schedules []func(dlqTopic string) bool
 }
 
 // GroupTopic is a topic that a group reads.
@@ -55,6 +59,15 @@ func (r *Result) SumUnconfirmed() (unconfirmed int64, oldest time.Time) {
 		oldest = earliest(oldest, count.OldestUnconfirmed)
 	}
 	return unconfirmed, oldest
+}
+
+// SumScheduled returns the number of scheduled dead letters, and the first of their due times.
+func (r *Result) SumScheduled() (scheduled int64, nextDue time.Time) {
+	for _, count := range r.Counts {
+		scheduled += count.Scheduled
+		nextDue = earliest(nextDue, count.NextDue)
+	}
+	return scheduled, nextDue
 }
 
 func earliest(a, b time.Time) time.Time {
@@ -131,6 +144,9 @@ func (c *Counter) Count(ctx context.Context, known []GroupTopic) Result {
 			count.Oldest = earliest(count.Oldest, sums[key].Oldest)
 			count.Unconfirmed += sums[key].Unconfirmed
 			count.OldestUnconfirmed = earliest(count.OldestUnconfirmed, sums[key].OldestUnconfirmed)
+			count.Scheduled += sums[key].Scheduled
+			count.NextDue = earliest(count.NextDue, sums[key].NextDue)
+			count.AwaitingGroup += sums[key].AwaitingGroup
 			sums[key] = count
 		}
 	}
@@ -152,8 +168,13 @@ func (c *Cluster) expectedTopics(known []GroupTopic) []string {
 	for _, scheme := range c.Schemes {
 		for _, k := range known {
 			if k.Topic != "" && !scheme.Matches(k.Topic) { // by default, a dead letter gets no dead letter
-				names = append(names, scheme.UsualTopics(k.Group, k.Topic)...)
+				names = append(names, scheme.UsualTopics(k.Group, c.SourceTopics.Of(k.Group, k.Topic))...)
 			}
+		}
+	}
+	for _, name := range names {
+		if slices.ContainsFunc(c.Schedules, func(hasScheduled func(string) bool) bool { return hasScheduled(name) }) {
+			names = append(names, dlqname.Scheduled(name))
 		}
 	}
 	slices.Sort(names)

@@ -1,6 +1,6 @@
 // The list of groups, the most urgent first.
 import { $, clock, fill, number, plural, repeat } from './dom.js';
-import { countText, needsDecision } from './letters.js';
+import { listText, needsDecision } from './letters.js';
 import { short } from './names.js';
 
 /**
@@ -103,7 +103,7 @@ function showGroup(node, row, trouble, source) {
   const { group, state, limit = '' } = row, [words, kind] = currentStateOf(row, trouble, source);
   const lag = row.lag === undefined ? 'lag not known' : `lag ${number(row.lag)}`;
   fill(node, { lag: source.hasNoLog ? lag : '' });
-  fill(node, { letters: needsDecision(row.open_dead_letters) ? countText(row.open_dead_letters, 'open dead letter') : '' });
+  fill(node, { letters: listText(row.open_dead_letters) });
   const loss = row.lost ? TROUBLES.lost : '';
   const saysLoss = row.lost && kind === 'lost';
   fill(node, { name: short(group, NAME_WIDTH), pause: row.paused ? limit : '', loss, limit: row.paused ? '' : limit, state: saysLoss ? '' : words });

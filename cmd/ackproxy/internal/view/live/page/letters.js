@@ -1,7 +1,8 @@
 // The words for a group's open dead letters, in the list of groups and in the head.
 import { number, plural } from './dom.js';
 
-/** @typedef {{ records: number, unconfirmed?: number, oldest_ms?: number, complete: boolean, never_counted?: boolean }} OpenLetters */
+/** @typedef {{ records: number, unconfirmed?: number, oldest_ms?: number, awaiting_group?: number, scheduled?: number,
+ *   next_due_ms?: number, complete: boolean, never_counted?: boolean }} OpenLetters */
 
 /**
  * Tells whether a group has dead letters about which somebody must decide.
@@ -10,6 +11,26 @@ import { number, plural } from './dom.js';
  */
 export function needsDecision(open) {
   return Boolean(open?.records || open?.unconfirmed);
+}
+
+/**
+ * Tells whether all open dead letters are retries that go on once their group takes records again.
+ * @param {OpenLetters | undefined} open
+ * @returns {boolean}
+ */
+export function onlyAwaitsGroup(open) {
+  return Boolean(open?.records && open.awaiting_group === open.records && !open.unconfirmed);
+}
+
+/**
+ * Returns what the list of groups says about a group's dead letters.
+ * @param {OpenLetters | undefined} open
+ * @returns {string}
+ */
+export function listText(open) {
+  const parts = needsDecision(open) ? [countText(open, 'open dead letter')] : [];
+  if (open?.scheduled) parts.push(plural(open.scheduled, 'scheduled retry', 'scheduled retries'));
+  return parts.join(', ');
 }
 
 /**

@@ -1,6 +1,6 @@
 // The head of the selected group: its name, its lag, its dead letters and the three checks.
 import { $, clock, fill, lasting, number, plural } from './dom.js';
-import { countText, needsDecision } from './letters.js';
+import { countText, needsDecision, onlyAwaitsGroup } from './letters.js';
 import { short } from './names.js';
 
 /**
@@ -56,6 +56,7 @@ export function titleWithoutNotes({ checks, lag, last_delivery, begins_late, ong
   if (staleSince) return `No findings until ${clock(staleSince)}, and nothing is known since`;
   if (unknown) return 'This page does not know the group';
   if (pause) return `The group is ${pause}`;
+  if (onlyAwaitsGroup(open_dead_letters)) return 'No recent findings, but retries are waiting for the group';
   if (needsDecision(open_dead_letters)) return 'No recent findings, but dead letters need a decision';
   if (hasNoLog) return 'No findings about the backlog';
   if (ongoing.keeps_up?.includes('limited')) {
@@ -118,6 +119,7 @@ function lettersText({ dead_letters, incomplete }) {
  */
 function openRemark({ open_dead_letters: open }, program) {
   if (open?.never_counted) return `run ${program} report -c FILE`;
+  if (open?.awaiting_group) return `${number(open.awaiting_group)} overdue until the group takes records`;
   return open?.oldest_ms ? `the oldest for ${lasting(open.oldest_ms)}` : '';
 }
 
@@ -144,6 +146,7 @@ function membersText({ group, unknown, hasNoLog }, members) {
  * @returns {void}
  */
 export function showSummary(summary, members, program = 'ackproxy') {
+  const open = summary.open_dead_letters;
   const { fields } = fill($('summary'), {
     name: short(summary.group, 18),
     members: membersText(summary, members),
@@ -151,10 +154,13 @@ export function showSummary(summary, members, program = 'ackproxy') {
     lag_remark: lagRemark(summary),
     letters: lettersText(summary),
     letters_remark: summary.since ? `since ${clock(summary.since)}` : '',
-    open: countText(summary.open_dead_letters),
+    open: countText(open),
     open_remark: openRemark(summary, program),
+    scheduled: number(open?.scheduled ?? 0),
+    scheduled_remark: open?.next_due_ms ? `the next in ${lasting(open.next_due_ms)}` : 'the next is due',
   });
-  $('open-dead-letters')?.toggleAttribute('hidden', !summary.open_dead_letters);
+  $('scheduled-dead-letters')?.toggleAttribute('hidden', !open?.scheduled);
+  $('open-dead-letters')?.toggleAttribute('hidden', !open);
   fields.name.title = summary.group;
   for (const question of QUESTIONS) {
     const [words, className] = resultOf(summary, question);
