@@ -47,6 +47,7 @@ Prometheus reads the metrics of ackproxy from ` + "`http://127.0.0.1:9464/metric
 	"`admin.listen`" + ` changes the address.
 The table lists all metrics of ackproxy. The metrics for policies, plugins and fault injection exist only if you use these features. The standard Go metrics (` +
 	"`go_*`, `process_*`" + `) are there too.
+A group's [retry topic](../retry.md) counts under its source topic, except in the metrics that have a partition.
 
 - [Alerts](../alerts.md) are ready to use, and each alert has a runbook.
 - [deploy/grafana](../../deploy/grafana) has dashboards for share groups, dead letters and the proxy itself.
