@@ -399,7 +399,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: 'Dead letters of {{ with $labels.group }}{{ . }} on {{ end }}{{ $labels.topic }} have been open for {{ $value | humanizeDuration }}'
-          action: 'Run ackproxy dlq inspect --filter state=open. Fix the cause and replay them, or discard them.'
+          action: 'Run ackproxy dlq inspect --filter state=open. Fix the cause and replay them, or discard them. Overdue retries need only their scheduler and their group.'
           runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#deadlettersopen
       - alert: DeadLettersUnconfirmed
         # The three signs have one remedy, so they share a ticket. It outlasts ackproxy live as DeadLettersOpen does.
