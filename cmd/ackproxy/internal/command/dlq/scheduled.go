@@ -15,7 +15,7 @@ import (
 
 // describeDue completes "The round is".
 func describeDue(due, now time.Time) string {
-	if due.After(now) {
+	if due.Sub(now) >= time.Second {
 		return "due in " + formatAge(due, now)
 	}
 	return "due now"
