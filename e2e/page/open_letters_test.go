@@ -96,7 +96,7 @@ func TestScheduledDeadLetters(t *testing.T) {
 	awaitText(t, ctx, "#scheduled-dead-letters", `^Scheduled retries 2 the next in 2 h`)
 	awaitText(t, ctx, "#open-dead-letters", `^Open dead letters 0$`)
 	awaitText(t, ctx, rowOf("billing"), `^billing 2 scheduled retries healthy$`)
-	awaitText(t, ctx, rowOf("slow"), `^slow 1 open dead letter, 1 scheduled retry$`)
+	awaitText(t, ctx, rowOf("slow"), `^slow 1 open dead letter 1 scheduled retry$`)
 	awaitText(t, ctx, rowOf("idle"), `^idle 1 scheduled retry`)
 	checkLacks(t, ctx, "#attention-title", "need a decision")
 	photograph(t, ctx, "scheduled-dead-letters", "header")

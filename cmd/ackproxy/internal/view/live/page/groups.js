@@ -1,6 +1,6 @@
 // The list of groups, the most urgent first.
 import { $, clock, fill, number, plural, repeat } from './dom.js';
-import { listText, needsDecision } from './letters.js';
+import { countText, needsDecision } from './letters.js';
 import { short } from './names.js';
 
 /**
@@ -103,7 +103,11 @@ function showGroup(node, row, trouble, source) {
   const { group, state, limit = '' } = row, [words, kind] = currentStateOf(row, trouble, source);
   const lag = row.lag === undefined ? 'lag not known' : `lag ${number(row.lag)}`;
   fill(node, { lag: source.hasNoLog ? lag : '' });
-  fill(node, { letters: listText(row.open_dead_letters) });
+  const open = row.open_dead_letters;
+  fill(node, {
+    letters: needsDecision(open) ? countText(open, 'open dead letter') : '',
+    scheduled: open?.scheduled ? plural(open.scheduled, 'scheduled retry', 'scheduled retries') : '',
+  });
   const loss = row.lost ? TROUBLES.lost : '';
   const saysLoss = row.lost && kind === 'lost';
   fill(node, { name: short(group, NAME_WIDTH), pause: row.paused ? limit : '', loss, limit: row.paused ? '' : limit, state: saysLoss ? '' : words });

@@ -23,17 +23,6 @@ export function onlyAwaitsGroup(open) {
 }
 
 /**
- * Returns what the list of groups says about a group's dead letters.
- * @param {OpenLetters | undefined} open
- * @returns {string}
- */
-export function listText(open) {
-  const parts = needsDecision(open) ? [countText(open, 'open dead letter')] : [];
-  if (open?.scheduled) parts.push(plural(open.scheduled, 'scheduled retry', 'scheduled retries'));
-  return parts.join(', ');
-}
-
-/**
  * Returns the number of open dead letters, with the unconfirmed ones beside it.
  * @param {OpenLetters | undefined} open
  * @param {string} [noun] what is counted, if no label says it
