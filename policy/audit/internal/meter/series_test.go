@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/ackproxy/ackproxy/internal/util/metriclabel"
+	"github.com/ackproxy/ackproxy/policy/audit/internal/record"
 )
 
 // TestLabels: labels contain no control characters. Two names with the same label share their series until both are
@@ -22,7 +23,7 @@ func TestLabels(t *testing.T) {
 		}
 	}
 
-	m := New(&Registry{}, 2, nil, nil)
+	m := New(&Registry{}, 2, nil, new(record.Lookup))
 	defer m.Close()
 
 	if s := m.getSeriesCached([]byte("a\x1b"), "t"); s != m.getSeriesCached([]byte("a\x1c"), "t") ||
