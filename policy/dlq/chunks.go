@@ -100,7 +100,8 @@ func (it *deadLetterItem) canMergeInto(prev *deadLetterItem) bool {
 	sameDelivery := sameAck && it.deliveryCount == prev.deliveryCount && it.acquiredAt.Equal(prev.acquiredAt)
 	sameResult := it.state == prev.state && it.topic == prev.topic && it.noPayloadReason == prev.noPayloadReason
 	sameError := (it.err == nil && prev.err == nil) || fmt.Sprint(it.err) == fmt.Sprint(prev.err)
-	return it.offset == prev.lastOffset()+1 && sameDelivery && sameResult && sameError
+	return it.offset == prev.lastOffset()+1 && sameDelivery && sameResult && sameError &&
+		it.isFailedRound == prev.isFailedRound
 }
 
 func (w *writeJob) sharePartition(p *partitionItems) owed.Partition {

@@ -28,6 +28,8 @@ func (it *deadLetterItem) describeDeadLetter(topic codec.UUID, partition int32) 
 	} else if it.noPayloadReason != "" {
 		payload = letter.Unavailable
 		reason = it.noPayloadReason
+	} else if it.isFailedRound {
+		reason = policy.FailedRound
 	}
 
 	return policy.DeadLetter{

@@ -267,3 +267,23 @@ func TestOutageOfTheClusterCostsNoRounds(t *testing.T) {
 		}
 	})
 }
+
+func TestVerdictTellsARoundFromANewJob(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.start(map[string]any{"create": true, "retry": map[string]any{"to": "source", "after": []string{"reject"}}})
+	r.keep(4)
+	for offset := range int64(2) {
+		copied := r.kept[offset]
+		copied.Headers = letter.Retried(nil, &letter.Info{ID: "g1/AAAAAAAAAAAAAAAAAAAAAA/0/1", Topic: "orders"})
+		r.kept[offset] = copied
+	}
+
+	var got []string
+	for _, l := range r.decide(r.request(1, reject(0, 3))).DeadLetters {
+		got = append(got, fmt.Sprint(l.First, "-", l.Last, l.PayloadReason))
+	}
+	if want := "0-1" + policy.FailedRound + " 2-3"; strings.Join(got, " ") != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

@@ -1,6 +1,7 @@
 package app
 
 import (
+	"cmp"
 	"encoding/json"
 
 	"github.com/ackproxy/ackproxy/policy/dlq"
@@ -24,10 +25,7 @@ func encodeRetryRouting(parsed *dlq.Config) json.RawMessage {
 	rules := []object{}
 	for _, rule := range parsed.Rules {
 		match := object{"group": rule.Group, "topic": rule.Topic, "principal": rule.Principal}
-		described := object{"match": match}
-		if rule.Target != "" {
-			described["topic"] = rule.Target
-		}
+		described := object{"match": match, "topic": cmp.Or(rule.Target, parsed.Topic)}
 		if rule.Retry != nil {
 			described["retry"] = describeRetry(rule.Retry)
 		}
