@@ -11,7 +11,8 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/internal/kafka/dlqname"
-	"github.com/ackproxy/ackproxy/policy/audit/event"
+	"github.com/ackproxy/ackproxy/internal/wiring"
+	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/dlq/letter"
 	"github.com/ackproxy/ackproxy/policy/dlq/redrive"
 )
@@ -36,10 +37,17 @@ var failureKinds = map[letter.Reason]string{
 var (
 	// blamelessCauses end a last delivery without any fault of the job.
 	blamelessCauses = []string{
-		event.ReasonProxyStopped, causeEndNotLogged, event.ReasonBrokerClosed, event.ReasonLeaderChanged,
+		wiring.LeaseReasons[policy.ProxyStopped],
+		wiring.LeaseReasons[policy.BrokerClosed],
+		wiring.LeaseReasons[policy.LeaderChanged],
+		causeEndNotLogged,
 	}
 	// undecidedCauses end a last delivery whose job may still be accepted.
-	undecidedCauses = []string{event.ReasonLockTimeout, event.ReasonBrokerClosed, event.ReasonLeaderChanged}
+	undecidedCauses = []string{
+		wiring.LeaseReasons[policy.LockExpired],
+		wiring.LeaseReasons[policy.BrokerClosed],
+		wiring.LeaseReasons[policy.LeaderChanged],
+	}
 )
 
 // planRound returns what a dead letter says about rounds, or nil.
