@@ -141,6 +141,7 @@ func (s *scheduler) step(ctx context.Context) (wakeAt time.Time, err error) {
 	for id, route := range s.routes {
 		if route.isDue() {
 			s.sendOrPostpone(ctx, route)
+			s.watchWaitingRoutes(ctx)
 		}
 		if err := s.saveObstacle(ctx, route); err != nil {
 			return time.Time{}, err

@@ -2,11 +2,15 @@ package redrive
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
+	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -40,28 +44,82 @@ func RunScheduler(ctx context.Context, o SchedulerOptions) error {
 	if err != nil {
 		return err
 	}
+	defer closeAfterInterrupt(ctx, client.Close)()
 	e.awaitHistory(ctx, client)
-	client.Close()
 
-	member, err := kgo.NewClient(slices.Concat(o.Client, e.memberOptions())...)
+	ctx, stop := context.WithCancel(ctx)
+	var leading sync.WaitGroup
+	defer leading.Wait()
+	defer stop()
+	leading.Go(func() { e.leadWhileElected(ctx) })
+
+	group := e.findGroup(ctx, client, e.groupName())
+	for ctx.Err() == nil {
+		leave, err := e.join(ctx, group)
+		if err != nil {
+			return err
+		}
+		group = e.awaitOtherGroup(ctx, client, group)
+		leave()
+	}
+	return nil
+}
+
+// findGroup returns the group of the schedulers that can read the same scheduled topics. Teams with equal
+// configurations may have different ACLs, and one team's scheduler cannot stand in for another's.
+func (e *election) findGroup(ctx context.Context, client *kafkaread.Client, ifUnknown string) string {
+	admin := kadm.NewClient(client.Client)
+	topics, err := admin.ListTopics(ctx)
+	names := slices.DeleteFunc(topics.Names(), func(name string) bool { return !e.isScheduledTopic(name) })
 	if err != nil {
-		return err
+		return ifUnknown
+	}
+	if len(names) == 0 {
+		return e.groupName()
+	}
+
+	if topics, err = admin.ListTopics(kadm.WithAuthorizedOps(ctx), names...); err != nil {
+		return ifUnknown
+	}
+	readable := slices.DeleteFunc(names, func(name string) bool {
+		return !slices.Contains(topics[name].AuthorizedOperations, kadm.OpRead)
+	})
+	return fmt.Sprintf("%s.%.6x", e.groupName(), sha256.Sum256([]byte(strings.Join(readable, " "))))
+}
+
+// awaitOtherGroup also returns when ctx ends.
+func (e *election) awaitOtherGroup(ctx context.Context, client *kafkaread.Client, current string) string {
+	for contexts.Sleep(ctx, electionTimeout) == nil {
+		if group := e.findGroup(ctx, client, current); group != current {
+			return group
+		}
+	}
+	return current
+}
+
+// join leaves the result of an earlier group in force until this group has one.
+func (e *election) join(ctx context.Context, group string) (leave func(), err error) {
+	member, err := kgo.NewClient(slices.Concat(e.Client, e.memberOptions(group))...)
+	if err != nil {
+		return nil, err
 	}
 	member.PauseFetchTopics(history.Topic)
 
-	var running sync.WaitGroup
-	running.Go(func() {
+	ctx, stop := context.WithCancel(ctx)
+	var polling sync.WaitGroup
+	polling.Go(func() {
 		for ctx.Err() == nil {
 			member.PollFetches(ctx) // it has only errors, which OnGroupManageError gets too
 		}
-		leave, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
-		defer cancel()
-		_ = member.LeaveGroupContext(leave) // otherwise its session expires
-		member.Close()
 	})
-	e.leadWhileElected(ctx)
-	running.Wait()
-	return nil
+	return func() {
+		stop()
+		polling.Wait()
+		leaving, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
+		defer cancel()
+		_ = member.LeaveGroupContext(leaving) // otherwise its session expires
+		member.Close()
+	}, nil
 }
 
 type schedulerLog struct {
@@ -100,9 +158,9 @@ func (e *election) awaitHistory(ctx context.Context, client *kafkaread.Client) {
 	}
 }
 
-func (e *election) memberOptions() []kgo.Opt {
+func (e *election) memberOptions(group string) []kgo.Opt {
 	return []kgo.Opt{
-		kgo.ConsumerGroup(e.groupName()),
+		kgo.ConsumerGroup(group),
 		kgo.ConsumeTopics(history.Topic),
 		kgo.DisableAutoCommit(),
 		kgo.SessionTimeout(electionTimeout),
@@ -119,7 +177,7 @@ func (e *election) memberOptions() []kgo.Opt {
 func (e *election) OnGroupManageError(err error) {
 	if errors.Is(err, kerr.GroupAuthorizationFailed) || errors.Is(err, kerr.InvalidSessionTimeout) {
 		e.log.limiter.Send(e.log.Warn(), time.Hour,
-			"every scheduler sends retries, because the group "+e.groupName()+" cannot elect one: "+notices.Cause(err))
+			"every scheduler sends retries, because the group "+e.groupName()+"* cannot elect one: "+notices.Cause(err))
 		e.setResult(true)
 	}
 }

@@ -36,6 +36,11 @@ type scheduledPartition struct {
 // letterOrigin is what decides the route of a dead letter.
 type letterOrigin struct{ group, topic, principal string }
 
+func (o *SchedulerOptions) isScheduledTopic(name string) bool {
+	dlqTopic, isScheduled := dlqname.CutScheduled(name)
+	return isScheduled && o.IsDLQTopic(dlqTopic)
+}
+
 func (s *scheduler) listScheduledTopics(ctx context.Context) error {
 	topics, err := kadm.NewClient(s.client().Client).ListTopics(ctx)
 	if err != nil {
@@ -46,8 +51,7 @@ func (s *scheduler) listScheduledTopics(ctx context.Context) error {
 
 	isListed := map[dlqPartition]bool{}
 	for name, details := range topics {
-		dlqTopic, isScheduled := dlqname.CutScheduled(name)
-		if !isScheduled || !s.options.IsDLQTopic(dlqTopic) {
+		if !s.options.isScheduledTopic(name) {
 			continue
 		}
 

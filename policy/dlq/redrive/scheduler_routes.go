@@ -46,6 +46,7 @@ type activeRoute struct {
 	waitCause  string    // why its rounds are late
 	resumeAt   time.Time // nothing is tried before
 	usedAt     time.Time
+	watchAt    time.Time // when to see whether the group has finished the latest batch; zero: it has
 }
 
 func (r *activeRoute) queueOf(partition *scheduledPartition) *dueQueue {

@@ -26,6 +26,8 @@ const (
 	groupPause = 2 * time.Second
 	// parkTime is how soon it looks again at a dead letter that it may not send, or that its target has refused.
 	parkTime = 5 * time.Minute
+	// minWatchDelay is how long a route waits for its next turn before that could lower its pace.
+	minWatchDelay = time.Second
 )
 
 // dueLetter is a dead letter that has left its queue.
@@ -41,11 +43,25 @@ func (s *scheduler) sendOrPostpone(ctx context.Context, route *activeRoute) {
 	room, err := s.findRoom(ctx, route)
 	if room > 0 {
 		err = s.sendBatch(ctx, route, min(room, s.run.maxBatchSize))
+		route.watchAt = time.Now().Add(minWatchDelay)
 	}
 	if err != nil {
 		s.log.warnOfFailure(ctx, "no retries are sent to "+route.Target, err)
 		route.resumeAt = time.Now().Add(failurePause)
 		delete(s.run.targets, route.Target)
+	}
+}
+
+// watchWaitingRoutes lets the pacers of the routes that wait for their turn see when their groups have run dry.
+func (s *scheduler) watchWaitingRoutes(ctx context.Context) {
+	for _, route := range s.routes {
+		if route.watchAt.IsZero() || time.Now().Before(route.watchAt) {
+			continue
+		}
+		route.watchAt = time.Time{}
+		if route.pacer != nil && route.isDue() && !route.pacer.IsIdle(ctx) {
+			route.watchAt = time.Now().Add(max(time.Since(route.usedAt), minWatchDelay))
+		}
 	}
 }
 

@@ -3,6 +3,7 @@ package redrive
 import (
 	"context"
 	"maps"
+	"strconv"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -12,6 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/internal/kafka/dlqname"
 	"github.com/ackproxy/ackproxy/policy/dlq/letter"
 )
 
@@ -208,6 +211,69 @@ func TestStandbyFinishesTheBatchOfAKilledScheduler(t *testing.T) {
 		r.wantStates(map[string]int{stateReplayed: 200})
 		if !killedLink.isDown() || standbyWrites.Load() > 0 {
 			r.t.Errorf("killed: %v; the standby wrote %d times before", killedLink.isDown(), standbyWrites.Load())
+		}
+	})
+}
+
+// scheduleForTeam gives a team a topic, a group and a scheduled topic of its own.
+func (r *virtualRig) scheduleForTeam(team string, count int) *worker {
+	r.check(r.cluster.CreateTopic(team, 3, nil))
+	r.check(r.cluster.CreateTopic(dlqname.Scheduled("dlq."+team), 3, nil))
+	var records []*kgo.Record
+	for offset := range count {
+		record := r.scheduled(offset, time.Second, func(l *letter.Letter) {
+			l.Group = team
+			l.Topic = team
+			l.TopicID = codec.UUID(r.cluster.TopicInfo(team).TopicID)
+		})
+		record.Topic = dlqname.Scheduled("dlq." + team)
+		records = append(records, record)
+	}
+	put(r.t, r.client, records...)
+	return r.startWorkerOf(team, time.Millisecond, team)
+}
+
+func routeForTeam(group, topic, _ string) (Route, bool) {
+	return Route{DLQTopic: "dlq." + topic, Group: group, SourceTopic: topic, Target: topic}, true
+}
+
+func TestTeamsThatSeeDifferentTopicsElectApart(t *testing.T) {
+	inVirtualTime(t, func(r *virtualRig) {
+		for _, team := range []string{"a", "b"} {
+			o := r.schedulerOptions("")
+			o.FindRoute = routeForTeam
+			o.IsDLQTopic = func(topic string) bool { return topic == "dlq."+team }
+			r.startScheduler(o)
+		}
+		time.Sleep(time.Minute)
+
+		a, b := r.scheduleForTeam("a", 10), r.scheduleForTeam("b", 10)
+		time.Sleep(time.Minute)
+		if a.jobs.Load() != 10 || b.jobs.Load() != 10 {
+			r.t.Errorf("the teams ran %d and %d jobs, want 10 each", a.jobs.Load(), b.jobs.Load())
+		}
+	})
+}
+
+func TestBusySchedulerDoesNotTakeItsOwnPaceForTheGroups(t *testing.T) {
+	inVirtualTime(t, func(r *virtualRig) {
+		var workers []*worker
+		for team := range 6 {
+			workers = append(workers, r.scheduleForTeam("team"+strconv.Itoa(team), 100))
+		}
+		o := r.schedulerOptions("")
+		o.FindRoute = routeForTeam
+		o.IsPaused = func(context.Context, string) bool {
+			time.Sleep(2 * time.Second) // a turn is as slow as those of many routes
+			return false
+		}
+		r.startScheduler(o)
+
+		time.Sleep(5 * time.Minute)
+		for team, w := range workers {
+			if w.jobs.Load() != 100 {
+				r.t.Errorf("team %d ran %d jobs, want 100", team, w.jobs.Load())
+			}
 		}
 	})
 }

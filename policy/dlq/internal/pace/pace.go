@@ -58,6 +58,7 @@ type Pacer struct {
 	firstEnds  []int64
 	samples    []sample // of the last lock duration
 	progressAt time.Time
+	idle       *sample // from IsIdle, until the next Room
 }
 
 // sample is the state of the group at one time. Only the differences between finished counts have a meaning.
@@ -126,6 +127,7 @@ func (p *Pacer) Room(ctx context.Context) int {
 		return 0
 	}
 
+	p.skipIdleTime(now)
 	p.addSample(now)
 	if time.Since(p.progressAt) > patienceLocks*p.lock {
 		p.Obstacle = Behind
@@ -134,6 +136,28 @@ func (p *Pacer) Room(ctx context.Context) int {
 		}
 	}
 	return int(max(window(p.samples[0], now, max(p.members, 1), p.lock)-now.waitingCopies, 0))
+}
+
+// IsIdle reports whether the group has finished all copies. If so, the time until the next Room does not lower its
+// pace. A sender that is busy elsewhere meanwhile would otherwise take its own slowness for the group's.
+func (p *Pacer) IsIdle(ctx context.Context) bool {
+	now, err := p.readSample(ctx)
+	if err == nil && now.waitingCopies == 0 {
+		p.idle = &now
+	}
+	return p.idle != nil
+}
+
+// skipIdleTime skips at most a lock duration, so that a pace that is much older is forgotten.
+func (p *Pacer) skipIdleTime(now sample) {
+	if p.idle == nil {
+		return
+	}
+	for i := range p.samples {
+		p.samples[i].at = p.samples[i].at.Add(min(now.at.Sub(p.idle.at), p.lock))
+		p.samples[i].finishedRecords += now.finishedRecords - p.idle.finishedRecords
+	}
+	p.idle = nil
 }
 
 func (p *Pacer) addSample(now sample) {
