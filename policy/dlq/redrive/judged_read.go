@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -55,7 +56,11 @@ func (i *Inspector) Read(
 	r := judgedRead{Inspector: i, ReadOptions: o, each: each, now: time.Now(), overflow: map[topicPartition]*span{}}
 	r.onLetter, r.onState = o.Filter.splitByState()
 
-	readErr := readTopics(ctx, client, i.catalog.withScheduledTopics(o.Topics), r.add, o.Progress)
+	topics, err := i.findTopicsToRead(ctx, client, o.Topics)
+	if err != nil {
+		return err
+	}
+	readErr := readTopics(ctx, client, topics, r.add, o.Progress)
 	if ctx.Err() != nil {
 		return readErr
 	}
@@ -68,6 +73,23 @@ func (i *Inspector) Read(
 	}
 	r.waiting = nil
 	return errors.Join(readErr, r.readOverflow(ctx, client))
+}
+
+// findTopicsToRead adds the scheduled topics that the user may read. It need not be the user's team that has retries.
+func (i *Inspector) findTopicsToRead(ctx context.Context, client *kafkaread.Client, dlqTopics []string) ([]string, error) {
+	topics := i.catalog.withScheduledTopics(dlqTopics)
+	scheduled := slices.DeleteFunc(slices.Clone(topics), func(topic string) bool { return !isScheduledTopic(topic) })
+	isUnreadable, err := FindUnreadableTopics(ctx, client.Client, scheduled)
+	if err != nil {
+		return nil, fmt.Errorf("describe the scheduled topics: %w", err)
+	}
+
+	for _, topic := range scheduled {
+		if isUnreadable[topic] && i.warn != nil {
+			i.warn("scheduled and overdue dead letters are left out: allow Read on the topic " + topic + ", as acls --retry does")
+		}
+	}
+	return slices.DeleteFunc(topics, func(topic string) bool { return isUnreadable[topic] }), nil
 }
 
 // judgedRead is the state of one call of Inspector.Read.

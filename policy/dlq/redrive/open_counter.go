@@ -117,27 +117,34 @@ func (c *OpenCounter) Count(ctx context.Context, expected []string) (OpenCounts,
 	result.Topics = slices.DeleteFunc(slices.Clone(found.names), isScheduledTopic)
 	result.Denied = found.hidden
 
-	// The expected topics come first, so that other teams' dead letters do not use up MaxLetters.
 	isExpectedTopic := func(name string) bool {
 		dlqTopic, _ := dlqname.CutScheduled(name)
 		return slices.Contains(expected, dlqTopic) || slices.Contains(expected, name)
 	}
+	// Other teams' dead letters, and even more their rounds, must not use up MaxLetters.
+	rank := func(name string) int {
+		switch {
+		case isExpectedTopic(name):
+			return 0
+		case !isScheduledTopic(name):
+			return 1
+		}
+		return 2
+	}
 	c.lettersRead = 0
-	for _, isExpected := range []bool{true, false} {
-		for name, ends := range found.unread {
-			if isExpectedTopic(name) != isExpected || result.IsCut {
-				continue
-			}
+	for _, name := range slices.SortedFunc(maps.Keys(found.unread), func(a, b string) int { return rank(a) - rank(b) }) {
+		if result.IsCut {
+			break
+		}
 
-			err := error(kerr.TopicAuthorizationFailed)
-			if !found.isUnreadable[name] {
-				err = runUntilIdle(ctx, c.IdleTimeout, func(ctx context.Context, onProgress func()) error {
-					return c.readTopic(ctx, name, topics[name].ID, ends, onProgress)
-				})
-			}
-			if err := result.addReadError(name, err); err != nil {
-				return OpenCounts{}, err
-			}
+		err := error(kerr.TopicAuthorizationFailed)
+		if !found.isUnreadable[name] {
+			err = runUntilIdle(ctx, c.IdleTimeout, func(ctx context.Context, onProgress func()) error {
+				return c.readTopic(ctx, name, topics[name].ID, found.unread[name], onProgress)
+			})
+		}
+		if err := result.addReadError(name, err); err != nil {
+			return OpenCounts{}, err
 		}
 	}
 
@@ -214,7 +221,7 @@ func (c *OpenCounter) findTopics(
 	}
 	onProgress()
 
-	found.isUnreadable, err = findUnreadableTopics(ctx, c.client.Client, slices.Collect(maps.Keys(found.unread)))
+	found.isUnreadable, err = FindUnreadableTopics(ctx, c.client.Client, slices.Collect(maps.Keys(found.unread)))
 	if err != nil {
 		return foundTopics{}, fmt.Errorf("describe the dead-letter topics: %w", err)
 	}
@@ -264,7 +271,7 @@ func (c *OpenCounter) findHiddenTopics(
 		_, isChecked := c.isHidden[name]
 		return isChecked || visible.Has(name)
 	})
-	isHidden, err := findUnreadableTopics(ctx, c.client.Client, unchecked)
+	isHidden, err := FindUnreadableTopics(ctx, c.client.Client, unchecked)
 	if err != nil {
 		return nil, fmt.Errorf("describe the dead-letter topics: %w", err)
 	}

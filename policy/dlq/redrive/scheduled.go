@@ -63,8 +63,9 @@ type schedule struct {
 	obstacles    map[routeKey]obstacle
 	refusals     map[uint64]string // by roundHash
 
-	readTopics      map[string]bool // the dead-letter topics whose scheduled topic was read
-	hasOtherWriters bool            // a dead letter that is not closed is not ackproxy's
+	readTopics   map[string]bool              // the dead-letter topics whose scheduled topic was read
+	otherWriters map[groupTopic]bool          // of the dead letters that are not closed, and not ackproxy's
+	origins      map[history.RoundOrigin]bool // of the rounds in the history
 }
 
 func newSchedule() schedule {
@@ -75,6 +76,8 @@ func newSchedule() schedule {
 		obstacles:    map[routeKey]obstacle{},
 		refusals:     map[uint64]string{},
 		readTopics:   map[string]bool{},
+		otherWriters: map[groupTopic]bool{},
+		origins:      map[history.RoundOrigin]bool{},
 	}
 }
 
@@ -97,15 +100,17 @@ func (dead *deadLetter) ownRound() round {
 
 // addLetter reports whether the state of other dead letters may change.
 func (s *schedule) addLetter(dead *deadLetter) (changesOthers bool) {
-	const maxSourceTopics = 10_000 // a writer of dead letters can make them up
-	if at := (groupTopic{group: dead.Group, topic: dead.Topic}); dead.SourceTopic != "" && len(s.sourceTopics) < maxSourceTopics {
+	at := groupTopic{group: dead.Group, topic: dead.Topic}
+	if dead.SourceTopic != "" && len(s.sourceTopics) < maxRoutes {
 		s.sourceTopics[at] = dead.SourceTopic
 	}
 	if dead.isClosed() {
 		return false
 	}
 
-	s.hasOtherWriters = s.hasOtherWriters || dead.ID == ""
+	if dead.isFromOtherWriter && dead.Group != "" && len(s.otherWriters) < maxRoutes {
+		s.otherWriters[at] = true
+	}
 	own := dead.ownRound()
 	if own == (round{}) {
 		return false
@@ -190,16 +195,17 @@ func (s *schedule) findObstacle(dead *deadLetter) obstacle {
 
 // completeStates follows the reading of dead letters, and asks the brokers for what else decides their states.
 func (c *catalog) completeStates(ctx context.Context, client *kafkaread.Client) error {
-	if _, err := c.limits.readFromBrokers(ctx, client.Client); err != nil || !c.schedule.hasOtherWriters {
+	if _, err := c.limits.readFromBrokers(ctx, client.Client); err != nil {
 		return err
 	}
 
 	// The broker's own DLQ gets a dead letter for each round.
 	for topic := range c.topicIDs {
 		dlqTopic, isScheduled := dlqname.CutScheduled(topic)
-		if !isScheduled || c.schedule.readTopics[dlqTopic] {
+		if !isScheduled || c.schedule.readTopics[dlqTopic] || !c.schedule.mayHaveRoundsOfOtherWriters(dlqTopic) {
 			continue
 		}
+		c.schedule.readTopics[dlqTopic] = true
 		spans, err := listOnlineSpans(ctx, client, topic)
 		if err == nil {
 			err = spans.forEachRemainingRecord(ctx, client, c.addRoundOf, nil)
@@ -209,6 +215,24 @@ func (c *catalog) completeStates(ctx context.Context, client *kafkaread.Client) 
 		}
 	}
 	return nil
+}
+
+// mayHaveRoundsOfOtherWriters spares the reading of other teams' scheduled topics. One whose name says nothing is found
+// from its group's first round on. Until then, the broker's dead letter is open, and its replay ends that round.
+func (s *schedule) mayHaveRoundsOfOtherWriters(dlqTopic string) bool {
+	for at := range s.otherWriters {
+		isNamed := strings.Contains(dlqTopic, at.group) || strings.Contains(dlqTopic, at.topic)
+		if isNamed || s.origins[history.RoundOrigin{DLQTopic: dlqTopic, Group: at.group}] {
+			return true
+		}
+	}
+	return false
+}
+
+func (s *schedule) addOrigin(origin history.RoundOrigin) {
+	if origin.DLQTopic != "" && !s.origins[origin] && len(s.origins) < maxRoutes {
+		s.origins[history.RoundOrigin{DLQTopic: strings.Clone(origin.DLQTopic), Group: strings.Clone(origin.Group)}] = true
+	}
 }
 
 func (c *catalog) addRoundOf(record *kgo.Record) error {

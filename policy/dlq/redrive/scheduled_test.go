@@ -7,6 +7,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/internal/kafka/dlqname"
+	"github.com/ackproxy/ackproxy/policy/dlq/internal/history"
 	"github.com/ackproxy/ackproxy/policy/dlq/letter"
 )
 
@@ -100,6 +102,34 @@ func TestLetterOfTheBrokerIsScheduledWithItsRecord(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestLetterOfTheBrokerLooksOnlyWhereItsRoundsCanBe(t *testing.T) {
+	s := newSchedule()
+	s.otherWriters[groupTopic{group: "billing", topic: "orders"}] = true
+	s.addOrigin(history.RoundOrigin{DLQTopic: "dlq.shop", Group: "billing"})
+	s.addOrigin(history.RoundOrigin{DLQTopic: "dlq.mail", Group: "mailer"})
+	for dlqTopic, want := range map[string]bool{"dlq.orders": true, "dlq.billing": true, "dlq.shop": true, "dlq.mail": false} {
+		if got := s.mayHaveRoundsOfOtherWriters(dlqTopic); got != want {
+			t.Errorf("%s: got %v, want %v", dlqTopic, got, want)
+		}
+	}
+}
+
+func TestOtherTeamsRoundsAreCountedLast(t *testing.T) {
+	inVirtualTime(t, func(r *virtualRig) {
+		r.scheduleForTeam("mail", 20)
+		r.putLetters(0, 5, 1)
+		for range 10 {
+			counter := &OpenCounter{Client: r.opts, IsDLQTopic: dlqname.Default.Matches, MaxLetters: 10}
+			counter.SelectsGroup = func(group string) bool { return group == "billing" }
+			counts, err := counter.Count(r.t.Context(), nil)
+			counter.Close()
+			if err != nil || len(counts.Counts) != 1 || counts.Counts[0].Open != 5 {
+				r.t.Fatalf("got %+v, %v; want 5 open", counts, err)
+			}
+		}
+	})
 }
 
 func TestRejectAfterAnUncertainLetterIsNotScheduled(t *testing.T) {

@@ -208,7 +208,7 @@ func (s *Summary) countRecord(l *Letter, row, bare *rowTotals) indexKey {
 	s.records.states[key] = state
 	row.records[current]++
 	if current.isOpen() {
-		row.OldestOpen = earlier(row.OldestOpen, cmp.Or(l.openSince.UTC(), l.Time))
+		row.OldestOpen = earlier(row.OldestOpen, cmp.Or(l.openSince.In(l.Time.Location()), l.Time))
 		row.OldestOpenWritten = earlier(row.OldestOpenWritten, l.writtenAt)
 	}
 	if current == urgencyScheduled {

@@ -9,9 +9,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// findUnreadableTopics returns the topics that the user may not see or not read. Brokers log a refused fetch, but not a
+// FindUnreadableTopics returns the topics that the user may not see or not read. Brokers log a refused fetch, but not a
 // question about the permissions for a visible topic.
-func findUnreadableTopics(ctx context.Context, client *kgo.Client, names []string) (map[string]bool, error) {
+func FindUnreadableTopics(ctx context.Context, client *kgo.Client, names []string) (map[string]bool, error) {
 	isUnreadable := map[string]bool{}
 	if len(names) == 0 {
 		return isUnreadable, nil

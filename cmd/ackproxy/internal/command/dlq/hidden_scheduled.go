@@ -2,28 +2,26 @@ package dlq
 
 import (
 	"context"
-	"errors"
 	"fmt"
-
-	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
+	"slices"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
 	"github.com/ackproxy/ackproxy/internal/kafka/dlqname"
 	"github.com/ackproxy/ackproxy/internal/kafka/kafkaread"
 	"github.com/ackproxy/ackproxy/internal/util/english"
+	"github.com/ackproxy/ackproxy/policy/dlq/redrive"
 )
 
-// checkScheduledTopicsVisible fails if the brokers hide a scheduled topic that the configuration uses. The commands
-// pass over such a topic without a sign, and with it over jobs that are overdue.
-func (p *dlqLocation) checkScheduledTopicsVisible(ctx context.Context, dlqTopics ...string) error {
-	request := kmsg.NewPtrMetadataRequest()
+// checkScheduledTopicsReadable fails if the user may not read a scheduled topic that the configuration uses. The commands
+// pass over such a topic, and with it over jobs that are overdue.
+func (p *dlqLocation) checkScheduledTopicsReadable(ctx context.Context, dlqTopics ...string) error {
+	var topics []string
 	for _, dlqTopic := range dlqTopics {
 		if p.routing != nil && config.MayScheduleFor(p.routing, dlqTopic) {
-			request.Topics = append(request.Topics, kmsg.MetadataRequestTopic{Topic: new(dlqname.Scheduled(dlqTopic))})
+			topics = append(topics, dlqname.Scheduled(dlqTopic))
 		}
 	}
-	if len(request.Topics) == 0 {
+	if len(topics) == 0 {
 		return nil
 	}
 
@@ -33,20 +31,14 @@ func (p *dlqLocation) checkScheduledTopicsVisible(ctx context.Context, dlqTopics
 	}
 	defer client.Close()
 
-	response, err := request.RequestWith(ctx, client.Client)
+	isUnreadable, err := redrive.FindUnreadableTopics(ctx, client.Client, topics)
 	if err != nil {
 		return fmt.Errorf("describe the scheduled topics: %w", err)
 	}
-
-	var hidden []string
-	for _, topic := range response.Topics {
-		if topic.Topic != nil && errors.Is(kerr.ErrorForCode(topic.ErrorCode), kerr.TopicAuthorizationFailed) {
-			hidden = append(hidden, *topic.Topic)
-		}
-	}
-	if hidden == nil {
+	unreadable := slices.DeleteFunc(topics, func(topic string) bool { return !isUnreadable[topic] })
+	if len(unreadable) == 0 {
 		return nil
 	}
-	return fmt.Errorf("scheduled and overdue dead letters were not read, because this user may not see %s "+
-		"(allow it the same there as on the dead-letter topic)", english.NamedList("topic", hidden, maxCommands))
+	return fmt.Errorf("scheduled and overdue dead letters were not read, because this user may not read %s "+
+		"(allow it the same there as on the dead-letter topic)", english.NamedList("topic", unreadable, maxCommands))
 }

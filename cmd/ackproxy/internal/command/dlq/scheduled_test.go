@@ -168,7 +168,7 @@ func TestHiddenScheduledTopicPreventsAnAllClear(t *testing.T) {
 
 	c.HideScheduledTopic()
 	for _, command := range []string{"inspect", "show", "redrive", "discard --all", "purge --yes"} {
-		r := wantOutput(t, "", command+config, 1, `may not see topic "`+clitest.ScheduledTopic)
+		r := wantOutput(t, "", command+config, 1, `may not read topic "`+clitest.ScheduledTopic)
 		wantAbsent(t, r.Out+r.Err, "No dead letters in")
 	}
 	wantOutput(t, "", "inspect --bootstrap "+c.Address, 0, "No dead letters in")
