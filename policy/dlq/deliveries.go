@@ -58,7 +58,7 @@ func (p *Policy) trackRedelivery(d *policy.Delivery) {
 		case p.config.Infer && group.MayBeLast(a.DeliveryCount):
 			delivery := p.newDeliveryEntry(d, a)
 			p.report(a.First, a.Last, delivery.Waiting(owed.Held, p.heldUntil(a, group.Lock), &group))
-		case !group.LimitIsKnown:
+		case !group.LimitIsKnown, p.hasRetries:
 			delivery := p.newDeliveryEntry(d, a)
 			p.owed.Apply(delivery.Partition(), a.First, a.Last, owed.Redelivered{Delivery: delivery})
 		}

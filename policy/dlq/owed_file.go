@@ -8,7 +8,7 @@ import (
 )
 
 // The table of owed letters is saved beside the spool, whose lock also guards its files. The next process takes it over.
-// No request waits for the files.
+// Only awaitSave waits for the files.
 
 // saveRetryInterval is for a file that could not be written, and for a spool that another process has locked.
 const saveRetryInterval = time.Second
@@ -16,6 +16,7 @@ const saveRetryInterval = time.Second
 // saveOwed is the work of Policy.saves.
 func (p *Policy) saveOwed() {
 	startedAt := time.Now()
+	saved := *p.nextSave.Swap(new(make(chan struct{})))
 	for {
 		_, err := p.owedFile.Save()
 		if err == nil {
@@ -27,6 +28,7 @@ func (p *Policy) saveOwed() {
 			return
 		}
 	}
+	close(saved)
 	p.tasks.Sleep(min(saveRetryInterval, time.Since(startedAt)))
 }
 
@@ -55,9 +57,14 @@ func (p *Policy) restoreOwed(run owed.Run) {
 	group := p.groups.Current(saved.Letter.Group)
 
 	proxyStartedAt := p.deps.Wiring.ProxyStartedAt
+	hasOnlyPluginEnded := !proxyStartedAt.IsZero() && saved.AcquiredAt.After(proxyStartedAt)
 	switch {
-	case saved.State == owed.Held && !proxyStartedAt.IsZero() && saved.AcquiredAt.After(proxyStartedAt):
-		// Only the plugin has ended. The member still holds the records, and the proxy reports their end.
+	case saved.LastAttempt == owed.Awaited && hasOnlyPluginEnded:
+	case saved.LastAttempt == owed.Awaited:
+		describeLostAttempt(&saved)
+		p.report(run.First, run.Last, saved.Waiting(owed.Failed, p.deps.Now().Add(higherCountWait), &group))
+	case saved.State == owed.Held && hasOnlyPluginEnded:
+		// The member still holds the records, and the proxy reports their end.
 		p.report(run.First, run.Last, saved.Waiting(owed.Held, p.deps.Now().Add(group.Lock+heldGrace), &group))
 	case saved.Letter.LimitUnknown:
 		p.reportFailure(run.First, run.Last, &saved, &group)

@@ -19,7 +19,8 @@ const higherCountWait = time.Minute
 // reportFailure keeps a failed delivery, unless it is certain that the records come again.
 func (p *Policy) reportFailure(first, last int64, failed *owed.Entry, group *groups.Settings) {
 	deliveryCount := failed.Letter.DeliveryCount
-	if deliveryCount < policy.MinDeliveryLimit || (!group.Readable && !group.MayBeLast(deliveryCount)) {
+	comesAgain := !group.Readable && !group.MayBeLast(deliveryCount) && failed.LastAttempt == owed.NotAwaited
+	if deliveryCount < policy.MinDeliveryLimit || comesAgain {
 		return
 	}
 	p.report(first, last, failed.Waiting(owed.Failed, failed.Letter.Time.Add(higherCountWait), group))
@@ -30,11 +31,21 @@ func (w *writeJob) newEntry(p *policy.Partition, it *deadLetterItem) *owed.Entry
 	return &owed.Entry{Letter: *w.newLetter(p, it), AcquiredAt: it.acquiredAt, IsDense: true}
 }
 
+// newReleasedEntry is for a Release that gets no dead letter.
+func (w *writeJob) newReleasedEntry(p *policy.Partition, it *deadLetterItem) *owed.Entry {
+	released := w.newEntry(p, it)
+	if w.policy.shouldAwaitLastAttempt(&released.Letter, &w.group) {
+		released.LastAttempt = owed.Awaited
+		w.needsSave = true
+	}
+	return released
+}
+
 // recheckReleases keeps the Releases of the request that get no dead letter. It returns the delivery count from which a
 // Release needs its dead letter now: the group's limit, or less if some payloads cannot wait.
 func (w *writeJob) recheckReleases() (limit int) {
 	limit = w.group.Limit
-	if !w.group.Readable && w.group.LimitIsKnown {
+	if !w.group.Readable && w.group.LimitIsKnown && !w.policy.hasRetries {
 		return limit
 	}
 
@@ -54,7 +65,7 @@ func (w *writeJob) recheckReleases() (limit int) {
 // recheck keeps the offsets of an item that is released. It reports whether their payloads will be available later.
 // Under a known limit, they hardly ever need a dead letter, and their records are then fetched again.
 func (w *writeJob) recheck(p *policy.Partition, it *deadLetterItem) (canWait bool) {
-	failed := w.newEntry(p, it)
+	failed := w.newReleasedEntry(p, it)
 	failed.MayBeWritten = !w.group.LimitIsKnown
 
 	canWait = true
@@ -92,7 +103,7 @@ func (p *Policy) recheckDelayedRelease(req *policy.Request, decided *policy.Deci
 
 	w := &writeJob{policy: p, request: req, startedAt: p.deps.Now(), group: p.groups.Peek(string(req.GroupID))}
 	for _, r := range p.config.rangesToDeadLetterIfLastDelivery(released) {
-		failed := w.newEntry(released, newItem(r))
+		failed := w.newReleasedEntry(released, newItem(r))
 		failed.MayBeWritten = true
 		p.reportFailure(r.First, r.Last, failed, &w.group)
 	}

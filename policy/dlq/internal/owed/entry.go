@@ -56,6 +56,19 @@ const (
 	ComesAgain
 )
 
+// LastAttempt says why a Failed entry waits for the delivery after its own, which is the last.
+type LastAttempt uint8
+
+// The reasons.
+const (
+	// NotAwaited is for all other entries.
+	NotAwaited LastAttempt = iota
+	// Awaited means that the entry is only saved, in case the proxy is killed.
+	Awaited
+	// MayBeLost means that the proxy was killed. The last delivery gets a dead letter, unless it is seen in time.
+	MayBeLost
+)
+
 // Partition is a partition as one share group sees it.
 type Partition struct {
 	Group string
@@ -71,6 +84,7 @@ type Entry struct {
 
 	State        State
 	IfGivenUp    LossRule
+	LastAttempt  LastAttempt
 	IsDense      bool // each offset had a record
 	IsWithheld   bool // the acknowledgement was not forwarded, so the member may repeat it
 	MayBeWritten bool // an earlier attempt may have written the dead letters
@@ -101,6 +115,7 @@ func (e *Entry) Waiting(state State, until time.Time, group *groups.Settings) *E
 func (e *Entry) Archived(group *groups.Settings) *Entry {
 	due := e.withLimit(group)
 	due.State = Due
+	due.LastAttempt = NotAwaited
 	if due.Letter.LimitUnknown && int(due.Letter.DeliveryCount) < group.Limit {
 		due.IfGivenUp = max(due.IfGivenUp, MayComeAgain)
 		due.MayBeWritten = true
@@ -140,5 +155,5 @@ func (e *Entry) IsSaved() bool {
 	if e == nil || e.State == Settled || e.IfGivenUp == ComesAgain {
 		return false
 	}
-	return e.State > Failed || !e.isBelowLimit
+	return e.State > Failed || !e.isBelowLimit || e.LastAttempt != NotAwaited
 }

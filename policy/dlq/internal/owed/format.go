@@ -45,6 +45,7 @@ type savedDelivery struct {
 	Message       string        `json:"message,omitempty"`
 	Held          bool          `json:"held,omitempty"`          // the delivery had not ended
 	LimitUnknown  bool          `json:"limit_unknown,omitempty"` // it may not have been the last delivery
+	AwaitsLast    bool          `json:"awaits_last,omitempty"`   // it was released for its last delivery, which was not seen
 	Gone          bool          `json:"gone,omitempty"`          // only in a change: the offsets are no longer saved
 }
 
@@ -74,7 +75,8 @@ func newSavedDelivery(c change) savedDelivery {
 	saved.Cause = entry.Letter.Cause
 	saved.Message = entry.Letter.Message
 	saved.Held = entry.State == Held
-	saved.LimitUnknown = entry.Letter.LimitUnknown
+	saved.AwaitsLast = entry.LastAttempt != NotAwaited
+	saved.LimitUnknown = entry.Letter.LimitUnknown || saved.AwaitsLast // for a reader that does not know AwaitsLast
 	return saved
 }
 
@@ -189,11 +191,14 @@ func (s savedRuns) add(saved *savedDelivery) error {
 			Reason:        saved.Reason,
 			Cause:         saved.Cause,
 			Message:       saved.Message,
-			LimitUnknown:  saved.LimitUnknown,
+			LimitUnknown:  saved.LimitUnknown && !saved.AwaitsLast,
 		},
 	}
 	if saved.Held {
 		entry.State = Held
+	}
+	if saved.AwaitsLast {
+		entry.LastAttempt = Awaited
 	}
 
 	partition := entry.Partition()

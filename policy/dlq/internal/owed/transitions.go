@@ -145,7 +145,14 @@ func next(old *Entry, event Event) *Entry {
 		case old.State >= Due, old.State == Lost && !hasWaited:
 		case old.State != Failed && hasWaited:
 			return nil
-		case e.awaitsLimitRead(old):
+		case old.LastAttempt == MayBeLost && (hasWaited || e.IsStopping):
+			lost := *old
+			lost.Letter.DeliveryCount++
+			return lost.Archived(e.Group)
+		case old.LastAttempt == MayBeLost:
+		case old.LastAttempt == Awaited && hasWaited:
+			return next(old.notAwaited(), e)
+		case e.awaitsLimitRead(old), old.LastAttempt == Awaited && !e.Group.MayBeLast(deliveryCount):
 			return old.updatedTo(e.Group)
 		case !e.Group.MayBeLast(deliveryCount):
 			return nil
@@ -167,6 +174,12 @@ func (e *Entry) withState(state State, until time.Time) *Entry {
 	changed := *e
 	changed.State = state
 	changed.Until = until
+	return &changed
+}
+
+func (e *Entry) notAwaited() *Entry {
+	changed := *e
+	changed.LastAttempt = NotAwaited
 	return &changed
 }
 
