@@ -57,9 +57,14 @@ func TestLastAttemptThatEndsWithTheProxyGetsARound(t *testing.T) {
 
 			time.Sleep(2 * time.Minute)
 			letters := r.lettersIfTopicExists(scheduledOrders)
-			if len(letters) != 1 || string(letters[0].Key) != "key 0" || header(letters[0], "__dlq.errors.delivery.count") != "5" ||
-				header(letters[0], uncertainHeader) != "(none)" || header(letters[0], "ackproxy.dlq.cause") != causeEndNotLogged {
-				t.Errorf("%d kills: got %v, want one certain dead letter of the fifth attempt", kills, letters)
+			if len(letters) != kills { // killAndRestart stops the second process, which then writes what it waits for
+				t.Errorf("%d kills: got %d dead letters", kills, len(letters))
+			}
+			for _, l := range letters {
+				if string(l.Key) != "key 0" || header(l, "__dlq.errors.delivery.count") != "5" ||
+					header(l, uncertainHeader) != "(none)" || header(l, "ackproxy.dlq.cause") != causeEndNotLogged {
+					t.Errorf("%d kills: got %v, want a certain dead letter of the fifth attempt", kills, l)
+				}
 			}
 		})
 	}
