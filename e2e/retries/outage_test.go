@@ -195,20 +195,21 @@ func (o *outage) playOutage() {
 	o.writeFile("outage", "")
 	o.produce("poison")
 	broker := o.cluster.Nodes[1]
+	killScheduler := func() {
+		elected := slices.IndexFunc(o.schedulers, func(p process) bool {
+			return strings.Count(p.output(), "this scheduler sends") > strings.Count(p.output(), "another scheduler sends")
+		})
+		o.must(o.schedulers[elected].Kill())
+	}
+	killProxy := func() {
+		o.must(o.proxy.Kill())
+		o.must(o.proxy.Restart(o.Context()))
+	}
+	killBroker := func() { o.must(broker.Kill()) }
+	restartBroker := func() { o.must(broker.Restart(o.Context())) }
+	// Only some kills of the proxy meet a last attempt that is on its way.
 	steps := []func(){
-		func() {},
-		func() {
-			elected := slices.IndexFunc(o.schedulers, func(p process) bool {
-				return strings.Count(p.output(), "this scheduler sends") > strings.Count(p.output(), "another scheduler sends")
-			})
-			o.must(o.schedulers[elected].Kill())
-		},
-		func() {
-			o.must(o.proxy.Kill())
-			o.must(o.proxy.Restart(o.Context()))
-		},
-		func() { o.must(broker.Kill()) },
-		func() { o.must(broker.Restart(o.Context())) },
+		func() {}, killProxy, killProxy, killScheduler, killProxy, killProxy, killBroker, killProxy, restartBroker, killProxy,
 	}
 
 	for _, step := range steps {
