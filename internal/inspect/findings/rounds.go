@@ -9,11 +9,12 @@ import (
 )
 
 // This file keeps the rounds of scheduled retries from looking like an outage. A few bad jobs come back as many new
-// records, which all fail. So a job counts when it fails for the first time, and its later failures count for nothing.
+// records, which all fail. So a job counts when it fails for the first time, and its later failures begin no finding.
 //
 // A retry topic has only such copies. In a source topic, only the dead letter of a record says that it was a copy.
 
-// isExplainedByRounds reports whether most of some faulty records may be copies of jobs that had failed before.
+// isExplainedByRounds reports whether most of some faulty records may be copies of jobs that had failed before,
+// or whether the other records are too few to judge.
 func isExplainedByRounds(t *ledger.Topic, fault ledger.Fault, during ledger.Span, faultyRecords int64) bool {
 	if fault == ledger.Slowness || fault == ledger.NewJobsFailing {
 		return false
@@ -25,7 +26,27 @@ func isExplainedByRounds(t *ledger.Topic, fault ledger.Fault, during ledger.Span
 	// The dead letter of a record follows its first failure.
 	all := t.Work().SumOverlapping(during.From, during.To.Add(ledger.MinTroubleDuration))
 	others := all.RecordsWith(fault, new(all.SampleOf(fault))) - all.FailedRounds
-	return all.FailedRounds > 0 && 2*others < faultyRecords
+	if fault == ledger.Unaccepted { // it also has the redeliveries of the bad jobs from earlier, healthy work
+		others = min(others, countArrivedJobs(&all))
+	}
+	return all.FailedRounds > 0 && (2*others < faultyRecords || others < minSampleRecords)
+}
+
+// sharesRoundsWithOtherPartitions reports whether rounds fail during the change of a partition, and the other partitions
+// do no better. Rounds are counted by topic, so they can explain the failures of the topic before those of a partition.
+func (d *degradation) sharesRoundsWithOtherPartitions(work, whole *ledger.Work) bool {
+	if d.fault == ledger.Slowness || whole.SumOverlapping(d.From, d.To.Add(ledger.MinTroubleDuration)).FailedRounds == 0 {
+		return false
+	}
+	others := whole.Without(func(s *ledger.Series) bool { return s.Partition == work.Partition })
+	return !d.leftSubsetUnaffected(others, work)
+}
+
+// areFailuresRetried reports whether the jobs that fail in some time come back in rounds. The log does not say which
+// dead letters are scheduled, and the rounds of a few bad jobs say nothing about another kind of failure.
+func areFailuresRetried(joined *ledger.Work, during ledger.Span) bool {
+	all := joined.SumOverlapping(during.From, during.To)
+	return all.FailedRounds > 0 && 2*all.FailedRounds >= countFailedNewJobs(&all)
 }
 
 // detectFailingNewJobs returns the episodes that rounds could hide: as the failures of an episode, and as its baseline.

@@ -168,8 +168,12 @@ func TestOutageIsFoundDespiteRounds(t *testing.T) {
 				t.Errorf("outage from %v: got findings %q, want failing", outageFrom, brief(r))
 				continue
 			}
-			if f := r.Findings[0]; f.Topic != "orders" || !f.Ongoing || f.Remedy == nil || !f.Remedy.Pause {
-				t.Errorf("outage from %v: got %+v, want an ongoing finding in orders, with a pause", outageFrom, f)
+			f := r.Findings[0]
+			if f.Topic != "orders" || !f.Ongoing || !strings.Contains(f.Advice, "scheduled") {
+				t.Errorf("outage from %v: got %+v, want an ongoing finding in orders that names retries", outageFrom, f)
+			}
+			if haveRoundsBegun := outageFrom < 500; haveRoundsBegun && f.Remedy != nil {
+				t.Errorf("outage from %v: got %+v, want no pause", outageFrom, f.Remedy)
 			}
 		}
 	})
