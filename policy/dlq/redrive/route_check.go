@@ -127,7 +127,8 @@ func (c *routeChecker) findGroupProblem(route Route) string {
 
 	switch {
 	case isSource && c.hidesGroups:
-		return "the scheduler cannot see who else reads " + route.Target + " (allow it Describe on all groups)"
+		return "the scheduler cannot see who else reads " + route.Target +
+			" (allow it Describe on all groups, and let no DENY hide a group from it)"
 	case len(others) > 0:
 		return english.NamedList("group", others, maxNamedGroups) + " would get the job again from " + route.Target +
 			" (set retry.to to retry.{group}.{topic}, or write retry.ignore_groups)"
