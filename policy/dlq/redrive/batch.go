@@ -152,6 +152,9 @@ func (r *redriver) countReplayed(c *candidate) {
 	if dead.acceptedLate {
 		r.result.AcceptedLate++
 	}
+	if dead.state() == stateScheduled {
+		r.result.RedrivenScheduled++
+	}
 
 	lacksHeaders := dead.isFromBroker() && dead.payloadRank == 1
 	if r.DryRun && lacksHeaders && dead.source.Topic != r.Reread { // after a real run, the advice would be too late

@@ -39,6 +39,8 @@ type DiscardOptions struct {
 	Discarded func(Replay)
 	// TooLate is called at the end for each of these records that a redrive has sent, or begun to send. It may be nil.
 	TooLate func(Replay)
+	// RunningRound is called with the copy of each of DiscardResult.RunningRounds, and when it was sent. It may be nil.
+	RunningRound func(Replay)
 }
 
 // DiscardResult says what Discard has done, or would do.
@@ -56,11 +58,16 @@ type DiscardResult struct {
 	Unchecked int64 `json:"unchecked"`
 	// TooLate counts the discarded dead letters whose record a redrive has sent all the same, or has begun to send.
 	TooLate int64 `json:"too_late"`
+	// RunningRounds counts the jobs whose round was sent, and may still succeed. They get no further round.
+	RunningRounds int64 `json:"running_rounds,omitempty"`
+	// UnendedRounds counts the rounds whose copy is not known yet. Their jobs may get further rounds.
+	UnendedRounds int64 `json:"unended_rounds,omitempty"`
 }
 
 // Discard records in the history that the selected dead letters need no replay, unless they are closed already. That
 // covers every dead letter and list entry of the same source record and group, except a later failure of a record whose
-// dead letters were uncertain. It deletes nothing, commits no offsets, and can safely be repeated.
+// dead letters were uncertain. It also ends the retries of a job whose round is running. It deletes nothing, commits no
+// offsets, and can safely be repeated.
 func Discard(ctx context.Context, o DiscardOptions) (DiscardResult, error) {
 	if o.Warn == nil {
 		o.Warn = func(string) {}
@@ -71,6 +78,7 @@ func Discard(ctx context.Context, o DiscardOptions) (DiscardResult, error) {
 
 	o.Topic, _ = dlqname.CutScheduled(o.Topic)
 	d := discarder{DiscardOptions: o, now: time.Now(), result: DiscardResult{Topic: o.Topic, DryRun: o.DryRun}}
+	d.rounds = newSentRounds()
 	err := d.discardAll(ctx)
 	if d.unjudged > 0 {
 		o.Warn(fmt.Sprintf("the jobs of %s may have failed for good, because their group's delivery limit is not known "+
@@ -107,6 +115,11 @@ type discarder struct {
 	unjudged  int        // discarded records that are unconfirmed for lack of a delivery limit
 
 	unchecked []*deadLetter // dead letters whose record must be checked in the topic Reread
+
+	rounds        sentRounds
+	watched       []*failure      // discarded, but a scheduler may have announced their round before
+	pendingCopies []history.Entry // discards of the copies of rounds that are not written yet
+	pendingRounds []Replay        // for RunningRound, once those are written
 }
 
 func (d *discarder) discardAll(ctx context.Context) (err error) {
@@ -141,36 +154,33 @@ func (d *discarder) discardAll(ctx context.Context) (err error) {
 	if err := d.writePendingEntries(ctx); err != nil {
 		return err
 	}
-	return d.findLateDiscards(ctx)
+	if err := d.endRunningRounds(ctx, deadLetters); err != nil {
+		return err
+	}
+	if err := d.followLateRounds(ctx); err != nil {
+		return err
+	}
+	d.countLateDiscards()
+	return nil
 }
 
-// findLateDiscards reads the history up to the discards. A redrive obeys them only in the intents that come after them.
-func (d *discarder) findLateDiscards(ctx context.Context) error {
-	if len(d.discarded) == 0 {
-		return nil
-	}
-	if !d.DryRun {
-		err := d.history.readToEnd(ctx, true, func(entry *history.Entry) {
-			if entry.Kind == history.Replayed {
-				d.catalog.addHistoryEntry(entry)
-			}
-		})
-		if err != nil {
-			return err
-		}
-	}
-
+// countLateDiscards needs the history up to the discards. A redrive obeys them only in the intents that come after them.
+func (d *discarder) countLateDiscards() {
 	for _, failure := range d.discarded {
 		dead := d.catalog.judge(*failure)
 		if dead.state() != stateReplayed && !d.history.isBeingReplayed(&dead.source) {
 			continue
 		}
+		isRound := slices.Contains(dead.replayedBy, SchedulerUser) || d.isRoundBeingSent(failure)
+		if isRound && !d.DryRun { // followLateRounds has counted it
+			continue
+		}
+
 		d.result.TooLate++
 		if d.TooLate != nil {
 			d.TooLate(newReplay(&dead.source))
 		}
 	}
-	return nil
 }
 
 func (d *discarder) readHistory(ctx context.Context, deadLetters partitionSpans) error {
@@ -193,7 +203,7 @@ func (d *discarder) readHistory(ctx context.Context, deadLetters partitionSpans)
 	if err := d.catalog.keepSourceTopicsOf(ctx, log, deadLetters); err != nil {
 		return err
 	}
-	if err := log.readToEnd(ctx, false, d.catalog.addHistoryEntry); err != nil || !d.Filter.NeedsHistory() {
+	if err := log.readToEnd(ctx, false, d.addHistoryEntry); err != nil || !d.Filter.NeedsHistory() {
 		return err
 	}
 	_, err = d.catalog.loadOldPositions(ctx, d.client, d.Topic)
@@ -204,6 +214,7 @@ func (d *discarder) addRecord(rec *kgo.Record) error {
 	dead := d.catalog.parseDeadLetter(rec, "")
 	if dead != nil {
 		d.catalog.learn(dead)
+		d.rounds.addLetter(dead)
 	}
 
 	switch {
@@ -230,17 +241,16 @@ func (d *discarder) discardMatchingLetters(ctx context.Context) error {
 
 	for i, failure := range d.matching {
 		switch dead := d.catalog.judge(failure); {
-		case !d.onState.matchesDeadLetter(&dead, d.now):
-			d.result.Filtered++
-		case dead.state() == stateReplayed:
-			d.result.Replayed++
-		case dead.state() == stateDiscarded:
+		case d.selectIfLatestRound(&d.matching[i], &dead):
+		case dead.state() == stateDiscarded && d.isRoundBeingSent(&failure) && d.selectsScheduled(&dead):
 			d.result.Duplicates++
-		case dead.state() == stateAccepted:
-			d.result.Accepted++
+			d.watched = append(d.watched, &d.matching[i])
+		case dead.isClosed() || !d.onState.matchesDeadLetter(&dead, d.now):
+			d.countSkipped(&dead)
 		default:
 			d.queueDiscardEntry(&dead)
 			d.discarded = append(d.discarded, &d.matching[i])
+			d.watched = append(d.watched, &d.matching[i])
 		}
 
 		if len(d.pending) >= maxRecordsPerRead {
@@ -252,16 +262,35 @@ func (d *discarder) discardMatchingLetters(ctx context.Context) error {
 	return nil
 }
 
+func (d *discarder) countSkipped(dead *deadLetter) {
+	switch {
+	case !d.onState.matchesDeadLetter(dead, d.now):
+		d.result.Filtered++
+	case dead.state() == stateReplayed:
+		d.result.Replayed++
+	case dead.state() == stateDiscarded:
+		d.result.Duplicates++
+	case dead.state() == stateAccepted:
+		d.result.Accepted++
+	}
+}
+
 func (d *discarder) queueDiscardEntry(dead *deadLetter) {
 	if d.Filter.NeedsHistory() && dead.unconfirmed && d.catalog.limits.limitOf(dead.Group) == 0 {
 		d.unjudged++
 	}
 
-	entry := dead.source
-	entry.Kind = history.Discarded
+	entry := d.newDiscardEntry(dead)
 	if last := d.catalog.limits.lastFailure(dead); last.count != certainCount {
 		entry.MaxDeliveryCount = last.count
 	}
+	d.catalog.addDiscard(&entry)
+	d.pending = append(d.pending, entry)
+}
+
+func (d *discarder) newDiscardEntry(dead *deadLetter) history.Entry {
+	entry := dead.source
+	entry.Kind = history.Discarded
 	entry.Target = ""
 	entry.IsExact = true
 	entry.User = d.User
@@ -271,19 +300,22 @@ func (d *discarder) queueDiscardEntry(dead *deadLetter) {
 	if dead.Time.IsZero() {
 		entry.Value = d.now.UnixMilli()
 	}
-	d.catalog.addDiscard(&entry)
-	d.pending = append(d.pending, entry)
+	return entry
+}
+
+func (d *discarder) writeEntries(ctx context.Context, entries []history.Entry) error {
+	if d.DryRun {
+		return nil
+	}
+	if err := d.history.produceEntries(ctx, d.client.Client, toRecords(entries)); err != nil {
+		return fmt.Errorf("write the discards: %w", err)
+	}
+	return nil
 }
 
 func (d *discarder) writePendingEntries(ctx context.Context) error {
-	if !d.DryRun {
-		records := make([]*kgo.Record, len(d.pending))
-		for i := range d.pending {
-			records[i] = d.pending[i].Record()
-		}
-		if err := d.history.produceEntries(ctx, d.client.Client, records); err != nil {
-			return fmt.Errorf("write the discards: %w", err)
-		}
+	if err := d.writeEntries(ctx, d.pending); err != nil {
+		return err
 	}
 
 	if d.Discarded != nil {

@@ -77,6 +77,20 @@ func (p *pastReplays) find(source history.Entry, group string) (targets, users [
 	return targets, users
 }
 
+// findRound returns where and when a scheduler has sent a record for a group. The target is empty if none has.
+func (p *pastReplays) findRound(source history.Entry, group string) (target string, sentAt time.Time) {
+	for _, source.Target = range p.targets[source.Topic] {
+		_, state, found := p.index.lookupState(&source)
+		if !found {
+			continue
+		}
+		if occasion := p.occasions[state.value]; occasion.user == SchedulerUser && occasion.groups.Covers(group) {
+			return source.Target, timeFromHistory(occasion.atMs)
+		}
+	}
+	return "", time.Time{}
+}
+
 // latestTime returns when a record was last replayed to one of the targets, or zero.
 func (p *pastReplays) latestTime(source history.Entry, targets []string) time.Time {
 	var latestMs int64

@@ -18,12 +18,16 @@ type Result struct {
 	Remaining int64 `json:"remaining"`
 	// HasNoDeadLetters says that the topic has records, and that none is a dead letter.
 	HasNoDeadLetters bool `json:"-"`
+	// HasScheduledTopic says that the topic's jobs may be retried in rounds.
+	HasScheduledTopic bool `json:"-"`
 
 	Duplicates int64 `json:"duplicates"` // dead letters whose record was replayed already, or has a fuller dead letter
 	Accepted   int64 `json:"accepted"`   // dead letters whose group accepted the record afterwards
 	// AcceptedLate counts the replayed records that a member had finished, and accepted after its lock. That work runs
 	// again.
 	AcceptedLate int64 `json:"accepted_late"`
+	// RedrivenScheduled counts the replayed records that were waiting for their round.
+	RedrivenScheduled int64 `json:"redriven_scheduled,omitempty"`
 	// OtherGroups has, by topic, the groups that receive a replayed record although they did not reject it.
 	OtherGroups map[string][]string `json:"other_groups,omitempty"`
 	Warnings    []string            `json:"warnings,omitempty"` // what the run could not check or remember
@@ -124,6 +128,7 @@ func (r *Result) forNextAttempt() Result {
 	next.Unpaced = r.Unpaced
 	if !r.DryRun {
 		next.Redriven = r.Redriven
+		next.RedrivenScheduled = r.RedrivenScheduled
 		next.To = r.To
 		next.AcceptedLate = r.AcceptedLate
 		next.OtherGroups = r.OtherGroups

@@ -87,7 +87,8 @@ func mayCut(dead *deadLetter) bool {
 	if dead == nil {
 		return true
 	}
-	age := time.Since(dead.Time)
-	isRecent := age < minRoundAge && age > -minRoundAge
+	// A discard finds a job whose round is running by that round's dead letter.
+	mayBeRunning := len(dead.replayedTo) > 0 && time.Since(dead.Due).Abs() < minRoundAge
+	isRecent := time.Since(dead.Time).Abs() < minRoundAge || mayBeRunning
 	return dead.Version <= letter.Version && !isRecent && (dead.isNote() || dead.isClosed())
 }

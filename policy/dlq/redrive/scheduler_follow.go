@@ -134,7 +134,9 @@ func (s *scheduler) addLetter(record *kgo.Record, partition *scheduledPartition)
 	}
 
 	c.limits.addLetter(dead, c.topicNames[dead.source.TopicID] != "")
-	if dead.isClosed() || dead.ownRound() == (round{}) {
+	// The turn of a discarded dead letter ends the intent that a killed scheduler has left for it.
+	isSettled := dead.isClosed() && !s.run.history.isBeingReplayed(&dead.source)
+	if isSettled || dead.ownRound() == (round{}) {
 		return
 	}
 

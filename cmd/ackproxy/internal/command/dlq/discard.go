@@ -8,6 +8,7 @@ import (
 	"os/signal"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -30,7 +31,8 @@ func newDiscardCmd() *cobra.Command {
 		Short: "Mark dead letters as needing no replay",
 		Long: `Mark dead letters as needing no replay, for example because you have repaired their records by
 hand. Choose them with --filter or --all, and preview with --dry-run. Dead letters that are already
-replayed, discarded or accepted are left as they are. A discarded job gets no more rounds.
+replayed, discarded or accepted are left as they are. A discarded job gets no more rounds. A round
+that is already running cannot be stopped, and may still succeed.
 
 The command deletes nothing: "dlq purge" does that. To replay discarded dead letters after all, add
 "--include discarded" to "dlq redrive".
@@ -42,8 +44,8 @@ names these.
 
 Exit codes:
   0  the matching dead letters are discarded, or none matches
-  1  matching dead letters wait in the spool of -c, no record was a dead letter, or the
-     command could not finish
+  1  matching dead letters wait in the spool of -c, no record was a dead letter, a round is
+     just being sent, or the command could not finish
   2  the configuration or the command line is wrong` + clusterHelp + filterHelp,
 		Example: `  ackproxy dlq discard -c ackproxy.yaml --topic dlq.orders --filter key=order-17 --dry-run
   ackproxy dlq discard -c ackproxy.yaml --topic dlq.orders --filter key=order-17 --note 'refunded by hand'`,
@@ -131,6 +133,12 @@ func runDiscard(cmd *cobra.Command, format cli.OutputFormat, o redrive.DiscardOp
 			late = append(late, formatSourceRecord(record.Topic, record.Partition, record.Offset))
 		}
 	}
+	var rounds []redrive.Replay
+	o.RunningRound = func(round redrive.Replay) {
+		if len(rounds) < maxNamedDiscards {
+			rounds = append(rounds, round)
+		}
+	}
 	result, err := redrive.Discard(ctx, o)
 	count.finishLine()
 
@@ -138,6 +146,7 @@ func runDiscard(cmd *cobra.Command, format cli.OutputFormat, o redrive.DiscardOp
 		err = cmp.Or(err, cli.WriteJSON(cmd.OutOrStdout(), result))
 	} else if err == nil || result.Read > 0 {
 		printDiscardResult(cmd.OutOrStdout(), result, named)
+		printRunningRounds(cmd.OutOrStdout(), result, rounds)
 	}
 
 	if result.TooLate > 0 {
@@ -147,13 +156,16 @@ func runDiscard(cmd *cobra.Command, format cli.OutputFormat, o redrive.DiscardOp
 	switch {
 	case err != nil:
 		return exitErrorWithAdvice(cmd, err, ": run the command again to continue")
+	case result.UnendedRounds > 0:
+		return cli.Failed(fmt.Errorf("the retries of %s may go on, because it is not known yet where the scheduler has "+
+			"sent the round (run the command again in a minute)", english.Count(result.UnendedRounds, "job")))
 	case result.Read > 0 && result.Unreadable == result.Read:
 		return noDeadLettersError(cmd, o.Topic)
 	case result.Unchecked > 0:
 		n := result.Unchecked
 		o.Warn(fmt.Sprintf("%s may match too, but %s the filter's key or header (add --reread with the source topic, "+
 			"or filter by partition and offset)", english.Count(n, "dead letter"), english.OneOrMany(n, "lacks", "lack")))
-	case result.Filtered > 0 && result.Discarded+result.Duplicates+result.Replayed+result.Accepted == 0:
+	case result.Filtered > 0 && result.Discarded+result.Duplicates+result.Replayed+result.Accepted+result.RunningRounds == 0:
 		o.Warn("the filter matches no dead letter")
 	}
 	return nil
@@ -165,6 +177,27 @@ func describeLateDiscards(count int64, named []string) string {
 	}
 	return fmt.Sprintf("a redrive has already begun to replay %s, so %s may run despite the discard: %s",
 		english.Count(count, "record"), english.OneOrMany(count, "its job", "their jobs"), english.JoinWithAnd(named))
+}
+
+func printRunningRounds(out io.Writer, result redrive.DiscardResult, named []redrive.Replay) {
+	if result.RunningRounds == 0 {
+		return
+	}
+
+	verb := "Ended"
+	if result.DryRun {
+		verb = "Would end"
+	}
+	fmt.Fprintf(out, "%s the retries of %s whose round is already sent.\n", verb, english.Count(result.RunningRounds, "job"))
+	for _, round := range named {
+		fmt.Fprintf(out, "  record %s, for %s, sent %s ago\n", formatSourceRecord(round.Topic, round.Partition, round.Offset),
+			english.Named("group", round.DiscardedFor), formatAge(time.Now(), round.Time))
+	}
+	if more := result.RunningRounds - int64(len(named)); more > 0 {
+		fmt.Fprintf(out, "  and %d more\n", more)
+	}
+	fmt.Fprintln(out, "A round that is running cannot be stopped: the job may still succeed, or may just have. "+
+		"If it fails, no further round follows.")
 }
 
 func printDiscardResult(out io.Writer, result redrive.DiscardResult, named []redrive.Replay) {

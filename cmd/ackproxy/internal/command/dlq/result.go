@@ -38,9 +38,11 @@ func printRedriveResult(cmd *cobra.Command, r redrive.Result) {
 	printNounCountIfPositive(out, r.AcceptedLate,
 		"of these jobs had finished after its lock expired, and runs again",
 		"of these jobs had finished after their lock expired, and run again")
+	printNounCountIfPositive(out, r.RedrivenScheduled,
+		"of these was scheduled for a round", "of these were scheduled for a round")
 	printSkipped(out, r)
-	printCountIfPositive(out, r.Scheduled,
-		"left for the scheduler: scheduled for a round. To replay scheduled dead letters now, add --include scheduled")
+	printCountIfPositive(out, r.Scheduled, "left for the scheduler: scheduled for a round. "+
+		"To replay only these now, add --include scheduled --filter state=scheduled")
 	printCountIfPositive(out, r.Younger, "left for a later run: too new for --filter older")
 	printCountIfPositive(out, r.Filtered, "not selected by the filters")
 	printCountIfPositive(out, r.Duplicates, "not needed: the job is already replayed")
@@ -187,7 +189,7 @@ func printRetryCommands(cmd *cobra.Command, r redrive.Result, startedAt time.Tim
 	if r.Topic != "" && r.Unsettled() > 0 && !r.DryRun && !r.Limited && !mayHideFailedJobs {
 		notNewer := "older=" + startedAt.UTC().Format(time.RFC3339Nano) // replayed jobs may fail again meanwhile
 		discard := append(cli.GivenFlags(cmd, "topic", "filter"), "--filter", notNewer, "--dry-run")
-		if r.Scheduled > 0 { // a discard would end their retries
+		if r.Scheduled > 0 || r.HasScheduledTopic { // a discard would end retries, also those whose round is running
 			discard = slices.Insert(discard, len(discard)-1, "--filter", "state!=scheduled")
 		}
 		cmd.PrintErrln("If the skipped jobs need not run, discard their dead letters. To preview that:")

@@ -43,7 +43,6 @@ func TestInspectCountsEachJobOnce(t *testing.T) {
 	if got := strings.Count(r.Out, "dlq redrive"); got != 1 {
 		t.Errorf("got %d commands for rows with the same filters, want 1:\n%s", got, r.Out)
 	}
-	t.Log(r.Out)
 
 	wantOutput(t, "", "inspect --letters --topic "+clitest.ScheduledTopic+at, 0, "scheduled: round 3 is due in 1h",
 		"open after 3 rounds: "+outOfRounds, "sent to retry.billing.orders/0/0 for round 1")
@@ -81,7 +80,6 @@ func TestShowPrintsAJobOnce(t *testing.T) {
 	c.FailRounds(102, 8, &letter.Retry{NoRetry: outOfRounds})
 
 	r := wantOutput(t, "", "show"+at, 0, "history  ackproxy explain orders/0/102 ")
-	t.Log(r.Out)
 	jobs := strings.Split(strings.TrimSpace(r.Out), "\n\n")
 	if len(jobs) != 3 || r.Err != "" {
 		t.Fatalf("got %+v, want three jobs and no remark", r)
@@ -112,11 +110,24 @@ func TestRedriveDiscardAndPurgeOfScheduledLetters(t *testing.T) {
 		c.Fail(offset, dueInAnHour())
 	}
 
-	wantOutput(t, "", "redrive"+at, 0, "Replayed 0 ", "3 left for the scheduler", "--include scheduled")
+	wantOutput(t, "", "redrive"+at, 0, "Replayed 0 ", "3 left for the scheduler", "--include scheduled --filter state=scheduled")
+	wantOutput(t, "", "redrive --include scheduled --filter state=scheduled --dry-run"+at, 0, "3 of these were scheduled")
 	wantOutput(t, "", "redrive --include scheduled --filter offset=0 --rate 100"+at, 0, "Replayed 1 dead letter from dlq.orders to orders.")
 	wantOutput(t, "", "discard --filter offset=1"+at, 0, "Discarded 1 ")
 	wantOutput(t, "", "purge --dry-run --filter group=billing"+at, 0, "Would delete 2 ",
 		"1 dead letter: scheduled for a round", "1 open, unconfirmed or scheduled dead letter")
+}
+
+func TestDiscardSaysThatARunningRoundMaySucceed(t *testing.T) {
+	c := clitest.NewRetryCluster(t)
+	at := " --topic dlq.orders --bootstrap " + c.Address
+	c.FailRounds(7, 2, nil)
+
+	wantOutput(t, "", "discard --all --dry-run"+at, 0, "Would end the retries of 1 job")
+	wantOutput(t, "", "discard --filter offset=7"+at, 0, "Ended the retries of 1 job",
+		"record "+clitest.RetryTopic+"/0/1", "cannot be stopped", "may still succeed", "no further round follows")
+	r := wantOutput(t, "", "discard --filter offset=7"+at, 0, "already discarded")
+	wantAbsent(t, r.Out, "Ended")
 }
 
 func TestRedriveGoesToTheRetryTopic(t *testing.T) {
