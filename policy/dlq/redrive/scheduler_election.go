@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -159,16 +160,29 @@ func (e *election) awaitHistory(ctx context.Context, client *kafkaread.Client) {
 }
 
 func (e *election) memberOptions(group string) []kgo.Opt {
+	var isOwner atomic.Bool
+	// An assignment follows, and decides.
+	onRevoked := func(_ context.Context, _ *kgo.Client, revoked map[string][]int32) {
+		if slices.Contains(revoked[history.Topic], 0) {
+			isOwner.Store(false)
+		}
+	}
+
 	return []kgo.Opt{
 		kgo.ConsumerGroup(group),
 		kgo.ConsumeTopics(history.Topic),
 		kgo.DisableAutoCommit(),
 		kgo.SessionTimeout(electionTimeout),
 		kgo.HeartbeatInterval(electionHeartbeat),
-		kgo.Balancers(kgo.StickyBalancer()), // it is not cooperative, so each assignment is complete
-		kgo.OnPartitionsAssigned(func(_ context.Context, _ *kgo.Client, assigned map[string][]int32) {
-			e.setResult(slices.Contains(assigned[history.Topic], 0))
+		kgo.Balancers(kgo.CooperativeStickyBalancer()), // only this one keeps the elected scheduler when another joins
+		kgo.OnPartitionsAssigned(func(_ context.Context, _ *kgo.Client, added map[string][]int32) {
+			if slices.Contains(added[history.Topic], 0) {
+				isOwner.Store(true)
+			}
+			e.setResult(isOwner.Load())
 		}),
+		kgo.OnPartitionsRevoked(onRevoked),
+		kgo.OnPartitionsLost(onRevoked),
 		kgo.WithHooks(e),
 	}
 }
