@@ -42,7 +42,7 @@ func (b *RetryBackoff) UnmarshalText(text []byte) error {
 	b.First, firstErr = settings.ParseDuration(strings.TrimSpace(first))
 	b.Max, maxErr = settings.ParseDuration(strings.TrimSpace(longest))
 	switch {
-	case firstErr != nil || maxErr != nil:
+	case firstErr != nil || maxErr != nil || strings.HasPrefix(longest, "."): // 1m...1h would end at a tenth of an hour
 		return settings.InvalidValuef("write 15s..6h, or 5m", "%q is neither a duration nor two of them", text)
 	case b.Max < b.First:
 		return settings.InvalidValuef("write the first wait first, as in 15s..6h", "%q gets shorter", text)

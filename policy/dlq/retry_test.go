@@ -43,6 +43,7 @@ func TestRetrySettingsThatCannotWork(t *testing.T) {
 		`"retry": {"to": "source", "backoff": "1h..1m"}`:                                "gets shorter",
 		`"retry": {"to": "source", "backoff": "1m..2d"}`:                                "1s to 1d",
 		`"retry": {"to": "source", "backoff": "15"}`:                                    "15s..6h",
+		`"retry": {"to": "source", "backoff": "1m...1h"}`:                               "15s..6h",
 		`"retry": {"to": "retries"}`:                                                    "needs {topic}",
 		`"retry": {"to": "{topic}"}`:                                                    "write source",
 		`"retry": {"to": "dlq.retry.{topic}"}`:                                          "a name for dead letters",
