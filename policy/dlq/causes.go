@@ -6,11 +6,7 @@ import (
 	"github.com/ackproxy/ackproxy/policy/dlq/letter"
 )
 
-// A delivery that ends with its proxy has no reason in the audit log. This is the cause that report gives it.
-const (
-	causeEndNotLogged   = "end_not_logged"
-	messageEndNotLogged = letter.MessageAtLimit + " The proxy was killed during the last attempt."
-)
+const messageEndNotLogged = letter.MessageAtLimit + " The proxy was killed during the last attempt."
 
 // lapseMessages say in words how a last delivery has ended.
 var lapseMessages = map[policy.LapseReason]string{

@@ -82,7 +82,7 @@ func (p *Policy) newDeliveryEntry(d *policy.Delivery, a *policy.Acquisition) *ow
 			Partition:     d.Partition,
 			DeliveryCount: a.DeliveryCount,
 			Reason:        letter.LockExpiredAtLimit,
-			Cause:         causeEndNotLogged,
+			Cause:         letter.CauseEndNotLogged,
 			Message:       messageEndNotLogged,
 			Time:          p.deps.Now(),
 		},

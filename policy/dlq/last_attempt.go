@@ -59,7 +59,7 @@ func describeLostAttempt(saved *owed.Entry) {
 	saved.LastAttempt = owed.MayBeLost
 	saved.Letter.Time = saved.AcquiredAt
 	saved.Letter.Reason = letter.LockExpiredAtLimit
-	saved.Letter.Cause = causeEndNotLogged
+	saved.Letter.Cause = letter.CauseEndNotLogged
 	saved.Letter.Message = messageEndNotLogged
 }
 

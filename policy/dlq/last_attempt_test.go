@@ -62,7 +62,7 @@ func TestLastAttemptThatEndsWithTheProxyGetsARound(t *testing.T) {
 			}
 			for _, l := range letters {
 				if string(l.Key) != "key 0" || header(l, "__dlq.errors.delivery.count") != "5" ||
-					header(l, uncertainHeader) != "(none)" || header(l, "ackproxy.dlq.cause") != causeEndNotLogged {
+					header(l, uncertainHeader) != "(none)" || header(l, "ackproxy.dlq.cause") != letter.CauseEndNotLogged {
 					t.Errorf("%d kills: got %v, want a certain dead letter of the fifth attempt", kills, l)
 				}
 			}

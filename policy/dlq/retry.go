@@ -40,7 +40,7 @@ var (
 		wiring.LeaseReasons[policy.ProxyStopped],
 		wiring.LeaseReasons[policy.BrokerClosed],
 		wiring.LeaseReasons[policy.LeaderChanged],
-		causeEndNotLogged,
+		letter.CauseEndNotLogged,
 	}
 	// undecidedCauses end a last delivery whose job may still be accepted.
 	undecidedCauses = []string{

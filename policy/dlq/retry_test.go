@@ -117,7 +117,7 @@ func TestWhichFailuresGetARound(t *testing.T) {
 		{"release", failedJob(letter.LockExpiredAtLimit, event.ReasonConnectionClosed), 0},
 		{"release", failedJob(letter.LockExpiredAtLimit, event.ReasonLockTimeout), 0},
 		{"release", failedJob(letter.LockExpiredAtLimit, event.ReasonProxyStopped), 15 * time.Second},
-		{"release", failedJob(letter.LockExpiredAtLimit, causeEndNotLogged), 15 * time.Second},
+		{"release", failedJob(letter.LockExpiredAtLimit, letter.CauseEndNotLogged), 15 * time.Second},
 		{"release", failedJob(letter.LockExpiredAtLimit, event.ReasonBrokerClosed), lateAcceptWait},
 		{"reject", failedJob(letter.ClientReject, ""), 15 * time.Second},
 		{"reject", failedJob(letter.ReleaseAtLimit, ""), 0},

@@ -78,6 +78,9 @@ type Letter struct {
 	Source  *policy.Record // nil if the payload is Unavailable
 }
 
+// CauseEndNotLogged is the Cause of a delivery that has ended with its proxy, and so has no reason in the audit log.
+const CauseEndNotLogged = "end_not_logged"
+
 // ID identifies duplicates. It consists of the group, topic id, partition and offset, separated by slashes. Only the
 // group may itself contain slashes.
 func (l *Letter) ID() string {

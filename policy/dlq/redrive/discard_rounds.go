@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ackproxy/ackproxy/internal/util/contexts"
 	"github.com/ackproxy/ackproxy/policy/dlq/internal/history"
@@ -158,25 +157,9 @@ func (d *discarder) readStartOffsets(ctx context.Context) map[groupPartition]int
 
 	starts := map[groupPartition]int64{}
 	for target := range targets {
-		topic := kmsg.DescribeShareGroupOffsetsRequestGroupTopic{Topic: target.topic}
-		for partition := range d.catalog.partitionCounts[target.topic] {
-			topic.Partitions = append(topic.Partitions, partition)
-		}
-		request := kmsg.NewPtrDescribeShareGroupOffsetsRequest()
-		request.Groups = []kmsg.DescribeShareGroupOffsetsRequestGroup{
-			{GroupID: target.group, Topics: []kmsg.DescribeShareGroupOffsetsRequestGroupTopic{topic}},
-		}
-		response, err := request.RequestWith(ctx, d.client)
-		if err != nil || len(response.Groups) != 1 || response.Groups[0].ErrorCode != 0 {
-			continue
-		}
-
-		for _, t := range response.Groups[0].Topics {
-			for _, p := range t.Partitions {
-				if p.ErrorCode == 0 && p.StartOffset >= 0 {
-					starts[groupPartition{group: target.group, topic: t.Topic, partition: p.Partition}] = p.StartOffset
-				}
-			}
+		told, _ := d.catalog.readStartOffsets(ctx, d.client, target)
+		for partition, start := range told {
+			starts[groupPartition{group: target.group, topic: target.topic, partition: partition}] = start
 		}
 	}
 	return starts

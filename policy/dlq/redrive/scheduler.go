@@ -6,8 +6,11 @@ import (
 	"errors"
 	"time"
 
+	"github.com/hashicorp/golang-lru/v2/simplelru"
+
 	"github.com/ackproxy/ackproxy/internal/kafka/kafkaread"
 	"github.com/ackproxy/ackproxy/internal/util/contexts"
+	"github.com/ackproxy/ackproxy/policy/dlq/internal/notices"
 )
 
 // A scheduler is a redrive that does not end. It keeps only the due time and the offset of each scheduled dead letter,
@@ -33,7 +36,8 @@ type scheduler struct {
 
 	listedAt, polledAt, cutAt, producerAt time.Time
 	replayGrowth                          replayGrowth
-	refusals                              map[string]error // by id, in the current batch
+	refusals                              map[string]string                 // why a dead letter of the current batch is not sent, by id
+	settledAt                             *simplelru.LRU[uint64, time.Time] // when a group was first seen past a presumed failure, by roundHash
 }
 
 // keepSendingRounds begins anew after a failure that concerns more than one route.
@@ -53,8 +57,9 @@ func newScheduler(o SchedulerOptions, log schedulerLog) *scheduler {
 		partitions:  map[dlqPartition]*scheduledPartition{},
 		routes:      map[routeID]*activeRoute{},
 		foundRoutes: map[letterOrigin]*Route{},
-		refusals:    map[string]error{},
+		refusals:    map[string]string{},
 	}
+	s.settledAt, _ = simplelru.NewLRU[uint64, time.Time](maxSettled, nil) // fails only for sizes below 1
 
 	s.run = newRedriver(Options{
 		Client:          o.Client,
@@ -64,7 +69,7 @@ func newScheduler(o SchedulerOptions, log schedulerLog) *scheduler {
 		ConfiguredLimit: o.ConfiguredLimit,
 		User:            SchedulerUser,
 		Warn:            func(text string) { log.Warn().Msg(text) },
-		Refused:         func(id string, err error) { s.refusals[id] = err },
+		Refused:         func(id string, err error) { s.refusals[id] = "its target refuses the job: " + notices.Cause(err) },
 		// checkRoutes is stricter about both.
 		IgnoreGroups: true,
 		Overwrite:    true,

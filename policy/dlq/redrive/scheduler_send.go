@@ -15,7 +15,6 @@ import (
 	"github.com/ackproxy/ackproxy/internal/util/username"
 	"github.com/ackproxy/ackproxy/policy/dlq/internal/copies"
 	"github.com/ackproxy/ackproxy/policy/dlq/internal/history"
-	"github.com/ackproxy/ackproxy/policy/dlq/internal/notices"
 	"github.com/ackproxy/ackproxy/policy/dlq/internal/pace"
 )
 
@@ -135,7 +134,14 @@ func (s *scheduler) sendBatch(ctx context.Context, route *activeRoute, size int)
 
 	batch, err := s.takeDueLetters(ctx, route, size)
 	if err == nil {
-		err = s.replay(ctx, batch)
+		batch, err = s.postponeUnsettled(ctx, batch)
+	}
+	var sendable []dueLetter
+	if err == nil {
+		sendable, err = s.refuseFailedElsewhere(ctx, route, batch)
+	}
+	if err == nil {
+		err = s.replay(ctx, sendable)
 	}
 
 	var refusals []history.Entry
@@ -282,7 +288,7 @@ func (s *scheduler) judgeRound(dead *deadLetter) (keepingState string) {
 
 func (s *scheduler) appendNewRefusal(entries []history.Entry, dead *deadLetter) []history.Entry {
 	refusal := s.refusals[dead.ID]
-	if refusal == nil || s.run.catalog.schedule.refusals[dead.roundHash()] != "" {
+	if refusal == "" || s.run.catalog.schedule.refusals[dead.roundHash()] != "" {
 		return entries
 	}
 
@@ -291,7 +297,7 @@ func (s *scheduler) appendNewRefusal(entries []history.Entry, dead *deadLetter) 
 	entry.Target = dead.dlqTopic
 	entry.Group = dead.Group
 	entry.Round = dead.roundOrigin()
-	entry.Note = username.CleanText(dead.source.Target+" refuses the job: "+notices.Cause(refusal), history.MaxNoteBytes)
+	entry.Note = username.CleanText(refusal, history.MaxNoteBytes)
 	return append(entries, entry)
 }
 

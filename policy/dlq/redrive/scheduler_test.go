@@ -167,6 +167,35 @@ func TestOnlyJobsThatHaveFailedGetARound(t *testing.T) {
 	})
 }
 
+func TestPresumedFailureWaitsForTheEndOfItsLastAttempt(t *testing.T) {
+	inVirtualTime(t, func(r *virtualRig) {
+		group := r.pretendGroup()
+		r.schedule(0, 4, time.Second, func(l *letter.Letter) {
+			l.Reason = letter.LockExpiredAtLimit
+			l.Cause = letter.CauseEndNotLogged
+		})
+		r.startScheduler(r.schedulerOptions("orders"))
+		time.Sleep(5 * time.Minute)
+		r.wantArrived("orders", 0)
+
+		for partition := range group.next {
+			group.next[partition].Store(100)
+		}
+		time.Sleep(9 * time.Second)
+		r.schedule(1, 1, 0, asNote(letter.AcceptedLater))
+		r.putLetters(2, 1, 1) // of a Reject
+		put(r.t, r.client, brokerLetterIn("dlq.orders", 3))
+		time.Sleep(time.Minute)
+
+		want := map[int64]string{0: stateReplayed, 1: stateAccepted, 2: stateOpen, 3: stateReplayed}
+		if got := r.states(); !maps.Equal(got, want) {
+			r.t.Errorf("got %v, want %v", got, want)
+		}
+		time.Sleep(20 * time.Minute)
+		r.wantArrived("orders", 2)
+	})
+}
+
 func TestHeadersCannotRedirectAJob(t *testing.T) {
 	inVirtualTime(t, func(r *virtualRig) {
 		r.check(r.cluster.CreateTopic("payroll", 3, nil))
