@@ -183,8 +183,8 @@ func TestPresumedFailureWaitsForTheEndOfItsLastAttempt(t *testing.T) {
 		}
 		time.Sleep(9 * time.Second)
 		r.schedule(1, 1, 0, asNote(letter.AcceptedLater))
-		r.putLetters(2, 1, 1) // of a Reject
-		put(r.t, r.client, brokerLetterIn("dlq.orders", 3))
+		rejected := dead(2, func(l *letter.Letter) { l.TopicID = codec.UUID(r.cluster.TopicInfo("orders").TopicID) })
+		put(r.t, r.client, rejected, brokerLetterIn("dlq.orders", 3))
 		time.Sleep(time.Minute)
 
 		want := map[int64]string{0: stateReplayed, 1: stateAccepted, 2: stateOpen, 3: stateReplayed}
@@ -193,6 +193,16 @@ func TestPresumedFailureWaitsForTheEndOfItsLastAttempt(t *testing.T) {
 		}
 		time.Sleep(20 * time.Minute)
 		r.wantArrived("orders", 2)
+
+		var summary Summary
+		for _, l := range r.letters("dlq.orders", "offset=2") {
+			summary.Add(l, true)
+		}
+		for _, row := range summary.Rows() {
+			if (row.Records.Open == 1) != (row.Reason == string(letter.ClientReject)) {
+				r.t.Errorf("got %+v for %s, want the record counted as rejected", row.Records, row.Reason)
+			}
+		}
 	})
 }
 

@@ -53,6 +53,7 @@ type rowTotals struct {
 	records        [urgencyCount]int
 	isStateUnknown bool // of one of its dead letters, even if the record counts in another row
 	ids            idCounter
+	isPresumed     bool // a killed proxy has not seen how its deliveries ended
 }
 
 var idSeed = maphash.MakeSeed()
@@ -162,6 +163,7 @@ func (s *Summary) findOrAddRow(l *Letter) *rowTotals {
 		Oldest:      l.Time,
 		Newest:      l.Time,
 	}}
+	row.isPresumed = l.Cause == letter.CauseEndNotLogged
 	s.rows = append(s.rows, row)
 	s.rowsByKey[key] = row
 	return row
@@ -196,7 +198,8 @@ func (s *Summary) countRecord(l *Letter, row, bare *rowTotals) indexKey {
 	row.isStateUnknown = row.isStateUnknown || current == urgencyUnknown
 	if isCounted {
 		countedIn, counted := s.decodeCount(state)
-		if countedIn != bare && counted >= current {
+		isBetterWitness := countedIn.isPresumed && !row.isPresumed && counted == current
+		if countedIn != bare && counted >= current && !isBetterWitness {
 			s.records.states[key] = state // the dead letter may have added to the record's identity
 			return key
 		}
