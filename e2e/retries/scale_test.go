@@ -116,10 +116,10 @@ func newQueue(r *rig, name string) *queue {
 		first := &kgo.Record{Topic: name, Partition: partition}
 		r.must(r.cluster.Client().ProduceSync(r.Context(), first).FirstErr())
 	}
-	r.must(testkit.Until(r.Context(), "the first jobs", func(ctx context.Context) bool {
-		starts, _, err := r.cluster.ShareOffsets(ctx, name, name, partitions)
-		return err == nil && slices.Min(starts) > 0
-	}))
+	testkit.Eventually(r.TB, "the first jobs", func() bool {
+		lag, err := r.cluster.ShareLag(r.Context(), name, name, partitions)
+		return err == nil && lag == 0
+	})
 	return q
 }
 

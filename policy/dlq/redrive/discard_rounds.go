@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/ackproxy/ackproxy/internal/util/contexts"
+	"github.com/ackproxy/ackproxy/policy/dlq/internal/groups"
 	"github.com/ackproxy/ackproxy/policy/dlq/internal/history"
 )
 
@@ -111,7 +112,7 @@ func (d *discarder) endRunningRounds(ctx context.Context, alreadyRead partitionS
 	}
 
 	// In this order, a round that fails meanwhile is not taken for one that has succeeded.
-	starts := d.readStartOffsets(ctx)
+	positions := d.readGroupPositions(ctx)
 	hasJustFailed, err := d.readNewFailures(ctx, alreadyRead)
 	if err != nil {
 		return err
@@ -123,7 +124,7 @@ func (d *discarder) endRunningRounds(ctx context.Context, alreadyRead partitionS
 			d.result.UnendedRounds++
 		case round.copied == nil:
 			d.countSkipped(new(d.catalog.judge(*round.cause)))
-		case hasJustFailed[round.copied.discardHash()], d.mayBeRunning(round, starts):
+		case hasJustFailed[round.copied.discardHash()], d.mayBeRunning(round, positions):
 			d.endRound(round)
 		default:
 			d.countSkipped(new(d.catalog.judge(*round.cause)))
@@ -132,21 +133,21 @@ func (d *discarder) endRunningRounds(ctx context.Context, alreadyRead partitionS
 	return nil
 }
 
-func (d *discarder) mayBeRunning(round sentRound, starts map[groupPartition]int64) bool {
+func (d *discarder) mayBeRunning(round sentRound, positions map[groupPartition]groups.Position) bool {
 	copied := d.catalog.judge(*round.copied)
 	if len(copied.replayedTo) > 0 || copied.accepted { // its dead letter is deleted
 		return false
 	}
 
-	start, isKnown := starts[groupPartition{group: copied.Group, topic: copied.Topic, partition: copied.Partition}]
+	position, isKnown := positions[groupPartition{group: copied.Group, topic: copied.Topic, partition: copied.Partition}]
 	if !isKnown {
 		return time.Since(round.sentAt) < assumedRoundTime
 	}
-	return start <= copied.Offset || time.Since(round.sentAt) < minRoundTime
+	return !position.HasPassed(copied.Offset) || time.Since(round.sentAt) < minRoundTime
 }
 
-// readStartOffsets leaves out what the brokers do not tell.
-func (d *discarder) readStartOffsets(ctx context.Context) map[groupPartition]int64 {
+// readGroupPositions leaves out what the brokers do not tell.
+func (d *discarder) readGroupPositions(ctx context.Context) map[groupPartition]groups.Position {
 	targets := map[groupTopic]bool{}
 	for _, round := range d.rounds.selected {
 		if round.copied != nil {
@@ -155,14 +156,16 @@ func (d *discarder) readStartOffsets(ctx context.Context) map[groupPartition]int
 		}
 	}
 
-	starts := map[groupPartition]int64{}
+	positions := map[groupPartition]groups.Position{}
 	for target := range targets {
-		told, _ := d.catalog.readStartOffsets(ctx, d.client, target)
-		for partition, start := range told {
-			starts[groupPartition{group: target.group, topic: target.topic, partition: partition}] = start
+		told, _ := d.catalog.readPositions(ctx, d.client, target)
+		for partition, position := range told {
+			if position.StartOffset >= 0 {
+				positions[groupPartition{group: target.group, topic: target.topic, partition: int32(partition)}] = position
+			}
 		}
 	}
-	return starts
+	return positions
 }
 
 func (d *discarder) readNewFailures(ctx context.Context, alreadyRead partitionSpans) (map[discardHash]bool, error) {

@@ -10,6 +10,7 @@ import (
 // startRound lets a scheduler send the first round of the job orders/0/99. Its copy is orders/0/0.
 func (r *virtualRig) startRound() *pretendedGroup {
 	group := r.pretendGroup()
+	group.lag.Store(1)
 	r.schedule(99, 1, time.Minute)
 	r.startScheduler(r.schedulerOptions("orders"))
 	time.Sleep(90 * time.Second)
@@ -93,7 +94,7 @@ func TestDiscardLeavesARoundThatItDoesNotSelect(t *testing.T) {
 
 func TestDiscardLeavesARoundThatHasSucceeded(t *testing.T) {
 	inVirtualTime(t, func(r *virtualRig) {
-		r.startRound().next[0].Store(1)
+		r.startRound().lag.Store(0) // the saved start offset stays
 		time.Sleep(minRoundTime)
 		entries := r.cluster.PartitionInfo(HistoryTopic, 0).HighWatermark
 		r.wantDiscard(r.discardOptions(), DiscardResult{Replayed: 1})
@@ -152,7 +153,7 @@ func TestDiscardSaysThatItCannotEndARoundThatIsBeingSent(t *testing.T) {
 
 func TestDiscardFindsTheRoundAfterALongWait(t *testing.T) {
 	inVirtualTime(t, func(r *virtualRig) {
-		r.pretendGroup()
+		r.pretendGroup().lag.Store(1)
 		r.schedule(99, 1, time.Minute, func(l *letter.Letter) { l.Time = l.Time.Add(-6 * time.Hour) })
 		r.startScheduler(r.schedulerOptions("orders"))
 		time.Sleep(3 * cutInterval)

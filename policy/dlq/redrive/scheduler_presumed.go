@@ -8,6 +8,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/ackproxy/ackproxy/internal/kafka/kafkaread"
+	"github.com/ackproxy/ackproxy/policy/dlq/internal/groups"
 	"github.com/ackproxy/ackproxy/policy/dlq/letter"
 )
 
@@ -30,18 +32,18 @@ func isPresumed(dead *deadLetter) bool {
 
 // postponeUnsettled returns to their queues the presumed failures whose outcome is not clear yet, and returns the rest.
 func (s *scheduler) postponeUnsettled(ctx context.Context, batch []dueLetter) (rest []dueLetter, err error) {
-	starts := map[groupTopic]map[int32]int64{}
+	positions := map[groupTopic][]groups.Position{}
 	for _, due := range batch {
 		at := groupTopic{group: due.dead.Group, topic: due.dead.Topic}
-		if isPresumed(due.dead) && starts[at] == nil && s.run.catalog.topicIDs[at.topic] != "" {
-			if starts[at], err = s.run.catalog.readStartOffsets(ctx, s.client(), at); err != nil {
+		if isPresumed(due.dead) && positions[at] == nil && s.run.catalog.topicIDs[at.topic] != "" {
+			if positions[at], err = s.run.catalog.readPositions(ctx, s.client(), at); err != nil {
 				return batch, fmt.Errorf("read the start offsets of the group: %w", err)
 			}
 		}
 	}
 
 	for _, due := range batch {
-		if isPresumed(due.dead) && !s.hasSettled(due.dead, starts[groupTopic{group: due.dead.Group, topic: due.dead.Topic}]) {
+		if isPresumed(due.dead) && !s.hasSettled(due.dead, positions[groupTopic{group: due.dead.Group, topic: due.dead.Topic}]) {
 			due.queue.add(due.offset, time.Now().Add(otherProxyWait))
 		} else {
 			rest = append(rest, due)
@@ -50,9 +52,17 @@ func (s *scheduler) postponeUnsettled(ctx context.Context, batch []dueLetter) (r
 	return rest, nil
 }
 
-func (s *scheduler) hasSettled(dead *deadLetter, starts map[int32]int64) bool {
-	if start, isSaved := starts[dead.Partition]; isSaved && start <= dead.Offset {
-		return false
+func (c *catalog) readPositions(ctx context.Context, client *kafkaread.Client, at groupTopic) ([]groups.Position, error) {
+	return groups.ReadPositions(ctx, client, at.group, at.topic, int(c.partitionCounts[at.topic]))
+}
+
+func (s *scheduler) hasSettled(dead *deadLetter, positions []groups.Position) bool {
+	if 0 <= dead.Partition && int(dead.Partition) < len(positions) {
+		position := positions[dead.Partition]
+		mayNeverTell := position.Lag < 0 && time.Since(dead.Due) > maxOverdue/2 // as Kafka 4.1, about an idle group
+		if !position.HasPassed(dead.Offset) && !mayNeverTell {
+			return false
+		}
 	}
 
 	settledAt, isKnown := s.settledAt.Get(dead.roundHash())

@@ -155,10 +155,11 @@ func (r *virtualRig) newCounter() func() OpenCount {
 
 const day = 24 * time.Hour
 
-// pretendedGroup has 100 members without any lag. Unlike a worker, it sends no heartbeats and no fetches.
+// pretendedGroup has 100 members, and at first no lag. Unlike a worker, it sends no heartbeats and no fetches.
 type pretendedGroup struct {
 	isStopped atomic.Bool
 	next      [3]atomic.Int64 // its start offsets
+	lag       atomic.Int64    // in each partition
 }
 
 func (r *virtualRig) pretendGroup() *pretendedGroup {
@@ -178,7 +179,9 @@ func (r *virtualRig) pretendGroup() *pretendedGroup {
 		topic := kmsg.DescribeShareGroupOffsetsResponseGroupTopic{Topic: "orders"}
 		for partition := range int32(3) {
 			topic.Partitions = append(topic.Partitions,
-				kmsg.DescribeShareGroupOffsetsResponseGroupTopicPartition{Partition: partition, StartOffset: group.next[partition].Load()})
+				kmsg.DescribeShareGroupOffsetsResponseGroupTopicPartition{
+					Partition: partition, StartOffset: group.next[partition].Load(), Lag: group.lag.Load(),
+				})
 		}
 		response := request.ResponseKind().(*kmsg.DescribeShareGroupOffsetsResponse)
 		response.Groups = []kmsg.DescribeShareGroupOffsetsResponseGroup{

@@ -170,6 +170,7 @@ func TestOnlyJobsThatHaveFailedGetARound(t *testing.T) {
 func TestPresumedFailureWaitsForTheEndOfItsLastAttempt(t *testing.T) {
 	inVirtualTime(t, func(r *virtualRig) {
 		group := r.pretendGroup()
+		group.lag.Store(1)
 		r.schedule(0, 4, time.Second, func(l *letter.Letter) {
 			l.Reason = letter.LockExpiredAtLimit
 			l.Cause = letter.CauseEndNotLogged
@@ -178,9 +179,7 @@ func TestPresumedFailureWaitsForTheEndOfItsLastAttempt(t *testing.T) {
 		time.Sleep(5 * time.Minute)
 		r.wantArrived("orders", 0)
 
-		for partition := range group.next {
-			group.next[partition].Store(100)
-		}
+		group.lag.Store(0) // its saved start offsets stay
 		time.Sleep(9 * time.Second)
 		r.schedule(1, 1, 0, asNote(letter.AcceptedLater))
 		rejected := dead(2, func(l *letter.Letter) { l.TopicID = codec.UUID(r.cluster.TopicInfo("orders").TopicID) })
