@@ -114,6 +114,7 @@ func (s *scheduler) readPartition(ctx context.Context, partition *scheduledParti
 	}
 
 	cursor := newReadCommittedCursor(s.client(), partition.topic, partition.number, partition.next, end)
+	cursor.MaxBytes = kafkaread.DefaultMaxBytes // large fetches would take more memory than the queues
 	err := cursor.Each(ctx, func(record *kgo.Record) error {
 		s.addLetter(record, partition)
 		return nil
