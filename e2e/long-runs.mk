@@ -105,7 +105,7 @@ crash.release = RUNS=30
 crash: ## check: kill ackproxy RUNS times (100), look for missing dead letters, and return them; BROKER=kafka uses a real broker
 	go run ./e2e/run crash -runs $(RUNS) -broker $(BROKER)
 
-retries: ## check: take Java, Spring and librdkafka through an outage of five minutes with kills, and simulate a year of rounds (20 minutes)
+retries: ## check: take Java, Spring and librdkafka through an outage of five minutes with kills, and simulate a year of rounds (35 minutes)
 	.ci/once go test -tags frameworks -v -count 1 -timeout 40m -run TestJobsOutlastAnOutage ./e2e/retries
 	.ci/once go test -tags simulation -v -count 1 -timeout 60m -run TestJobsFinishOnce ./policy/dlq/redrive
 
