@@ -8,7 +8,7 @@ import time
 from collections.abc import Callable
 from typing import Any
 
-import confluent_kafka as kafka  # type: ignore[import-not-found]
+import confluent_kafka as kafka
 from confluent_kafka import admin as api
 
 BROKERS, TOPIC = sys.argv[1:]
