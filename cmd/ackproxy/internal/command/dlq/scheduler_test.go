@@ -1,6 +1,7 @@
 package dlq
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -46,7 +47,9 @@ policies: [{name: dlq, builtin: dlq, config: {budget: 10s, retry: {to: source, b
 		t.Fatal(err)
 	}
 	testkit.Eventually(t, "a copy of the failed job", func() (hasCopy bool) {
-		for _, r := range member.PollFetches(nil).Records() {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		for _, r := range member.PollFetches(ctx).Records() {
 			r.Ack(kgo.AckRelease)
 			hasCopy = hasCopy || (r.Offset > 0 && string(r.Value) == "job")
 		}
