@@ -163,8 +163,8 @@ func (s *scheduler) findActiveRoute(dead *deadLetter) *activeRoute {
 
 	if found == nil || found.DLQTopic != dead.dlqTopic || dead.source.Topic != dead.Topic {
 		if s.log.limiter.AllowCase("not routed", dead.dlqTopic, time.Hour) {
-			s.log.Warn().Str("topic", dead.dlqTopic).Msgf("jobs of %s in %s are not retried, because this configuration "+
-				"does not schedule them in %s", english.Named("group", dead.Group), english.Named("topic", dead.Topic),
+			s.log.Warn().Str("topic", dead.dlqTopic).Msgf("this scheduler does not retry the jobs of %s in %s, because its "+
+				"configuration does not schedule them in %s (another scheduler may)", english.Named("group", dead.Group), english.Named("topic", dead.Topic),
 				dlqname.Scheduled(dead.dlqTopic))
 		}
 		return nil
