@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/ackproxy/ackproxy/policy"
@@ -120,6 +121,28 @@ func TestReleaseGetsNoRoundUnlessItsLastAttemptCanBeLost(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestClaimedLastAttemptsLeaveNothing(t *testing.T) {
+	t.Parallel()
+	inVirtualTime(t, func(t *testing.T, r *rig) {
+		r.startWithRetry(retryToSource)
+		r.decide(r.request(0, release(0, 0)))
+
+		unseen := r.answered(0, policy.Accept, 0, r.now())
+		refused := r.acknowledge(r.delivery(1, 5), policy.Accept)
+		refused.Reply.Partitions[0].ErrorCode = kerr.GroupAuthorizationFailed.Code
+		for _, outcome := range []*policy.Outcome{unseen, refused} {
+			outcome.Request.Received = r.now()
+			outcome.Decision.Partitions[0].Topic = "orders"
+			r.policy.Observe(outcome)
+		}
+		time.Sleep(10 * time.Second)
+
+		if notes := r.lettersIfTopicExists(history.Topic); len(notes) != 0 || r.savedDeliveries() != "" {
+			t.Errorf("got %d notes and the saved deliveries %q, want neither", len(notes), r.savedDeliveries())
+		}
+	})
 }
 
 func TestAcceptOfALastAttemptCoversTheLetterOfAKilledProxy(t *testing.T) {

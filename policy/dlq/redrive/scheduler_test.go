@@ -205,6 +205,18 @@ func TestPresumedFailureWaitsForTheEndOfItsLastAttempt(t *testing.T) {
 	})
 }
 
+func TestPresumedFailureIsSentLateIfTheBrokersTellNoLag(t *testing.T) {
+	inVirtualTime(t, func(r *virtualRig) {
+		r.pretendGroup().lag.Store(-1)
+		r.schedule(0, 1, time.Second, func(l *letter.Letter) { l.Cause = letter.CauseEndNotLogged })
+		r.startScheduler(r.schedulerOptions("orders"))
+		time.Sleep(4 * time.Minute)
+		r.wantArrived("orders", 0)
+		time.Sleep(2 * time.Minute)
+		r.wantArrived("orders", 1)
+	})
+}
+
 func TestHeadersCannotRedirectAJob(t *testing.T) {
 	inVirtualTime(t, func(r *virtualRig) {
 		r.check(r.cluster.CreateTopic("payroll", 3, nil))

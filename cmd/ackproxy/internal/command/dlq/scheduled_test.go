@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/clitest"
 	"github.com/ackproxy/ackproxy/policy/dlq/letter"
 	"github.com/ackproxy/ackproxy/policy/dlq/redrive"
@@ -183,4 +185,27 @@ func TestHiddenScheduledTopicPreventsAnAllClear(t *testing.T) {
 		wantAbsent(t, r.Out+r.Err, "No dead letters in")
 	}
 	wantOutput(t, "", "inspect --bootstrap "+c.Address, 0, "No dead letters in")
+}
+
+func TestUnreadableScheduledTopicFailsOnlyItsOwnTeam(t *testing.T) {
+	c := clitest.NewRetryCluster(t)
+	c.Fail(0, letter.Retry{})
+	c.ControlKey(kmsg.Metadata.Int16(), func(request kmsg.Request) (kmsg.Response, error, bool) {
+		c.KeepControl()
+		asked := request.(*kmsg.MetadataRequest)
+		if !asked.IncludeTopicAuthorizedOperations || len(asked.Topics) != 1 || *asked.Topics[0].Topic != clitest.ScheduledTopic {
+			return nil, nil, false
+		}
+		response := request.ResponseKind().(*kmsg.MetadataResponse)
+		response.Topics = []kmsg.MetadataResponseTopic{
+			{Topic: asked.Topics[0].Topic, AuthorizedOperations: 1 << kmsg.ACLOperationDescribe},
+		}
+		return response, nil, true
+	})
+
+	r := wantOutput(t, "", "inspect --bootstrap "+c.Address, 0, "= 1 open")
+	if want := "allow Read on the topic " + clitest.ScheduledTopic; !strings.Contains(r.Err, want) {
+		t.Errorf("got %q, want a warning with %q", r.Err, want)
+	}
+	wantOutput(t, "", "inspect -c "+c.Config(), 1, `may not read topic "`+clitest.ScheduledTopic)
 }
