@@ -47,6 +47,7 @@ func (r *sourceReplayer) countAbsentRecord(ref sourceRecordRef, reason absenceRe
 		return
 	}
 
+	r.reportSkippedReference(ref, SkipGone)
 	switch reason {
 	case absenceNoRecord:
 		r.result.NoRecord++

@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/ackproxy/ackproxy/internal/util/username"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/dlq/internal/copies"
 	"github.com/ackproxy/ackproxy/policy/dlq/internal/produce"
@@ -71,9 +72,11 @@ func (r *redriver) checkTargetOrSkip(ctx context.Context, checks batchChecks, c 
 	switch {
 	case r.MaxHops > 0 && dead.Hops > r.MaxHops:
 		skipped.Hops++
+		r.reportSkip(dead, SkipHops)
 		return false, nil
 	case t == nil:
 		skipped.NoTopic++
+		r.reportSkip(dead, SkipNoTopic)
 		return false, nil
 	}
 
@@ -86,17 +89,22 @@ func (r *redriver) checkTargetOrSkip(ctx context.Context, checks batchChecks, c 
 		return false, nil
 	}
 
-	record := r.buildReplayRecord(t, dead)
+	if err := r.applyEdit(c); err != nil {
+		return false, err
+	}
+	record := r.buildReplayRecord(t, c)
 	codec, refusal := r.chooseCodecOrRefuse(ctx, t, c, record)
 	switch {
 	case refusal != nil && !produce.Refused(refusal) && !errors.Is(refusal, requestsize.ErrDropped):
 		return false, refusal // an outage skips nothing
 	case refusal != nil:
 		skipped.Refused++
+		r.reportSkip(dead, SkipRefused)
 		r.reportRefused(dead, refusal)
 		return false, nil
 	case t.keys != nil && t.keys.checkSupersededElseMarkChosen(dead, checks.versions):
 		skipped.Superseded++
+		r.reportSkip(dead, SkipSuperseded)
 		r.reportRefused(dead, ErrSuperseded)
 		return false, nil
 	}
@@ -121,15 +129,21 @@ func (r *redriver) countAllowedByLimit() int {
 	return r.Limit - int(r.result.Redriven)
 }
 
-// buildReplayRecord returns the record to produce for a dead letter.
-func (r *redriver) buildReplayRecord(t *targetTopic, dead *deadLetter) *kgo.Record {
+// buildReplayRecord returns the record to produce for a candidate.
+func (r *redriver) buildReplayRecord(t *targetTopic, c *candidate) *kgo.Record {
+	dead := c.dead
 	record := &kgo.Record{
 		Topic:     t.name,
 		Partition: t.partitionForSource(dead.Partition),
 		Key:       dead.record.Key,
 		Value:     dead.record.Value,
 	}
-	for _, h := range r.headersOfCopy(dead) {
+	headers := r.headersOfCopy(dead)
+	if c.editChecksum != 0 {
+		record.Value = c.editedValue
+		headers = letter.Edited(headers, username.Clean(r.User))
+	}
+	for _, h := range headers {
 		record.Headers = append(record.Headers, kgo.RecordHeader(h))
 	}
 	return record
@@ -146,6 +160,9 @@ func (r *redriver) headersOfCopy(dead *deadLetter) []policy.RecordHeader {
 func (r *redriver) countReplayed(c *candidate) {
 	dead := c.dead
 	r.index.setFlagsIfPresent(&dead.source, flagReplayed)
+	if r.onReplay != nil {
+		r.onReplay(dead)
+	}
 	r.result.Redriven++
 	r.result.To[dead.source.Target]++
 	addGroups(&r.result.OtherGroups, dead.source.Target, c.repeatingGroups)

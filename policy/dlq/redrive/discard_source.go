@@ -7,10 +7,9 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/policy"
-	"github.com/ackproxy/ackproxy/policy/dlq/letter"
 )
 
-// This file applies the filter of a discard to the source records of dead letters that lack their key or headers.
+// This file applies the filter of a discard to the source records of dead letters that lack their key, value or headers.
 
 // mayMatchWithPayload reports whether a dead letter meets all conditions for which it has the fields.
 func (f Filter) mayMatchWithPayload(dead *deadLetter, now time.Time) bool {
@@ -63,7 +62,10 @@ func (d *discarder) addMatchesFromSource(ctx context.Context) error {
 		}
 
 		d.result.Unchecked--
-		payload := &deadLetter{Info: letter.Info{Key: string(rec.Key)}, payloadRank: rankComplete}
+		payload := new(*dead)
+		payload.Key = string(rec.Key)
+		payload.record = rec
+		payload.payloadRank = rankComplete
 		for _, h := range rec.Headers {
 			payload.headers = append(payload.headers, policy.RecordHeader(h))
 		}

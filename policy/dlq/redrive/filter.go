@@ -16,7 +16,8 @@ import (
 
 // Filter selects dead letters. The zero value selects all.
 type Filter struct {
-	terms []filterTerm
+	terms  []filterTerm
+	values *valueReader // nil in the zero value, and in the parts of a split filter
 }
 
 // filterTerm is one condition, key=value.
@@ -60,7 +61,7 @@ var numberFilterFields = map[string]func(*letter.Info) int64{
 
 // Keys returns the keys that a filter can use.
 func Keys() []string {
-	keys := []string{"older", "newer", "template", "state", headerPrefix + "NAME"}
+	keys := []string{"older", "newer", "template", "state", headerPrefix + "NAME", valueKey, valueKey + ".PATH"}
 	for k := range textFilterFields {
 		keys = append(keys, k)
 	}
@@ -75,13 +76,14 @@ func Keys() []string {
 // with *, ? and [a-z], and must match the whole text. template takes a Row.Template, and state a Letter.State. older and
 // newer take a duration such as 90m or a time such as 2026-01-15T09:30, and compare when the record was dead-lettered.
 // key.in=a,b takes several values, as a line of CSV, of which one must match. header.NAME matches the value of any
-// header with that name. key!=value selects what key=value does not select. Conditions that no dead letter can meet are
+// header with that name. value matches the decoded value, and value.PATH one of its fields: see SetDecoder.
+// key!=value selects what key=value does not select. Conditions that no dead letter can meet are
 // an error. All errors are joined.
 func ParseFilter(conditions []string) (Filter, error) {
-	var f Filter
+	f := Filter{values: newValueReader()}
 	var errs []error
 	for _, text := range conditions {
-		t, err := parseTerm(text)
+		t, err := parseTerm(text, f.values)
 		if err != nil {
 			errs = append(errs, fmt.Errorf("filter %q: %w", text, err))
 		}
@@ -92,6 +94,7 @@ func ParseFilter(conditions []string) (Filter, error) {
 		return f, errors.Join(errs...)
 	}
 	f.joinPlaceTerms()
+	f.putValueTermsLast()
 	return f, f.checkSatisfiable()
 }
 
@@ -101,7 +104,7 @@ type matcher = func(*deadLetter, time.Time) bool
 // headerPrefix begins the key of a condition on a header.
 const headerPrefix = "header."
 
-func parseTerm(text string) (filterTerm, error) {
+func parseTerm(text string, values *valueReader) (filterTerm, error) {
 	key, value, ok := strings.Cut(text, "=")
 	if !ok {
 		return filterTerm{}, errors.New("not of the form key=value")
@@ -136,6 +139,12 @@ func parseTerm(text string) (filterTerm, error) {
 		}
 	}
 
+	if isValueKey(key) {
+		var err error
+		t.match, err = values.newMatcher(t)
+		return t, err
+	}
+
 	var alternatives []matcher
 	for _, value := range t.values {
 		match, err := parseValueMatcher(key, value)
@@ -155,15 +164,15 @@ func parseTerm(text string) (filterTerm, error) {
 	return t, nil
 }
 
-// needsPayload reports whether the term is about the record's key or one of the record's own headers.
+// needsPayload reports whether the term is about the record's key, its value or one of the record's own headers.
 func (t filterTerm) needsPayload() bool {
 	name, isHeader := strings.CutPrefix(t.key, headerPrefix)
-	return t.key == "key" || (isHeader && len(letter.Original([]policy.RecordHeader{{Key: name}})) == 1)
+	return t.key == "key" || isValueKey(t.key) || (isHeader && len(letter.Original([]policy.RecordHeader{{Key: name}})) == 1)
 }
 
-// lacksField reports whether the dead letter has no copy of the record's key, or of the record's own headers.
+// lacksField reports whether the dead letter has no copy of the record's key and value, or of the record's own headers.
 func (dead *deadLetter) lacksField(filterKey string) bool {
-	lacksHeaders := filterKey != "key" && dead.payloadRank == 1 && dead.isFromBroker()
+	lacksHeaders := strings.HasPrefix(filterKey, headerPrefix) && dead.payloadRank == 1 && dead.isFromBroker()
 	return dead.payloadRank == 0 || lacksHeaders
 }
 
@@ -229,6 +238,12 @@ func parseValueMatcher(key, value string) (matcher, error) {
 // matchesGlob reports whether a pattern matches a text. It replaces slashes, which appear in ids, principals and
 // groups, because path.Match treats them as separators.
 func matchesGlob(pattern, text string) bool {
+	inner, hasPrefix := strings.CutPrefix(pattern, "*")
+	inner, hasSuffix := strings.CutSuffix(inner, "*")
+	if hasPrefix && hasSuffix && !strings.ContainsAny(inner, patternCharacters) { // far faster for a long value
+		return strings.Contains(text, inner)
+	}
+
 	const other = "\x00"
 	ok, err := path.Match(strings.ReplaceAll(pattern, "/", other), strings.ReplaceAll(text, "/", other))
 	return err == nil && ok
@@ -254,6 +269,10 @@ func (f Filter) Young(info *letter.Info, now time.Time) (young bool) {
 }
 
 func (f Filter) willMatchWhenOlder(dead *deadLetter, now time.Time) (young bool) {
+	if !slices.ContainsFunc(f.terms, func(t filterTerm) bool { return t.older }) {
+		return false
+	}
+
 	for _, t := range f.terms {
 		if t.match(dead, now) {
 			continue

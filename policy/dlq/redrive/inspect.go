@@ -116,6 +116,10 @@ type Letter struct {
 	ReplayedBy  string `json:"replayed_by,omitempty"`
 	DiscardedBy string `json:"discarded_by,omitempty"`
 
+	// Edited says that a replay has sent a corrected value. EditedBy is like ReplayedBy.
+	Edited   bool   `json:"edited,omitempty"`
+	EditedBy string `json:"edited_by,omitempty"`
+
 	// Uncertain says that the group's delivery limit was not known, so that the record may have been delivered again.
 	Uncertain bool `json:"uncertain"`
 

@@ -48,7 +48,7 @@ var topicIDPattern = regexp.MustCompile(`^([\w-]{22})?$`)
 func validateRecordList(list []Range, filter Filter) error {
 	for _, t := range filter.terms {
 		if !t.needsPayload() && !slices.Contains(listFilterKeys, t.key) {
-			return fmt.Errorf("filter %q: only dead letters have %s (with --records, write key, header.NAME, %s)",
+			return fmt.Errorf("filter %q: only dead letters have %s (with --records, write key, value, header.NAME, %s)",
 				t.text, t.key, strings.Join(listFilterKeys, ", "))
 		}
 	}

@@ -127,26 +127,24 @@ func fetchCommittedOffsets(
 }
 
 // applyOldPositions follows the history, which the counter reads after the dead letters.
-func (c *OpenCounter) applyOldPositions(ctx context.Context) error {
-	if len(c.open) > 0 && time.Since(c.oldPositionsAt) > accessCheckInterval {
-		if _, err := c.catalog.loadOldPositions(ctx, c.client, ""); err != nil {
+func (f *topicFollower) applyOldPositions(ctx context.Context) error {
+	if f.hasLetters && time.Since(f.oldPositionsAt) > accessCheckInterval {
+		if _, err := f.catalog.loadOldPositions(ctx, f.client, ""); err != nil {
 			return err
 		}
-		c.oldPositionsAt = time.Now()
+		f.oldPositionsAt = time.Now()
 	}
 
-	positions := &c.catalog.oldPositions
+	positions := &f.catalog.oldPositions
 	if !positions.hasGrown {
 		return nil
 	}
 	positions.hasGrown = false
-	for _, letters := range c.open {
-		for _, l := range letters.letters {
-			place := c.places[l.place]
-			at := topicPartition{topic: codec.UUID(place.topicID).String(), partition: place.partition}
-			positions.addLetter(new(c.catalog.judge(l.failure)), at, l.placeOffset)
-		}
-	}
-	c.markAllChanged()
+	f.keeper.forEachLetter(func(l *placedFailure) {
+		place := f.places[l.place]
+		at := topicPartition{topic: codec.UUID(place.topicID).String(), partition: place.partition}
+		positions.addLetter(new(f.catalog.judge(l.failure)), at, l.placeOffset)
+	})
+	f.hasChanged = true
 	return nil
 }

@@ -18,7 +18,7 @@ type groupPartition struct {
 
 // openLetters has the dead letters of a groupPartition that were not closed at the latest count.
 type openLetters struct {
-	letters           []openLetter
+	letters           []placedFailure
 	hasChanged        bool // since the latest count
 	open, unconfirmed recordCount
 	scheduled         recordCount // its oldest is the next due time
@@ -30,21 +30,9 @@ type recordCount struct {
 	oldest  time.Time
 }
 
-type openLetter struct {
-	failure
-	place              int32 // number of its followedPartition
-	isInScheduledTopic bool
-	placeOffset        int64
-}
-
 func (o *openLetters) add(dead *deadLetter, place int32) {
 	o.hasChanged = true
-	o.letters = append(o.letters, openLetter{
-		failure:            dead.failure(),
-		place:              place,
-		isInScheduledTopic: dead.isInScheduledTopic,
-		placeOffset:        dead.record.Offset,
-	})
+	o.letters = append(o.letters, newPlacedFailure(dead, place))
 }
 
 // hasBecomeOverdue reports whether time alone has opened a dead letter since the latest count.
@@ -53,9 +41,9 @@ func (o *openLetters) hasBecomeOverdue() bool {
 }
 
 // recount drops the dead letters that are deleted or closed, and counts the records of the others.
-func (o *openLetters) recount(c *catalog, isDeleted func(*openLetter) bool) {
+func (o *openLetters) recount(c *catalog, isDeleted func(*placedFailure) bool) {
 	letters := o.letters
-	slices.SortStableFunc(letters, func(a, b openLetter) int { return cmp.Compare(a.offset, b.offset) })
+	slices.SortStableFunc(letters, func(a, b placedFailure) int { return cmp.Compare(a.offset, b.offset) })
 	*o = openLetters{letters: letters[:0]}
 
 	counted := newRecordIndex()

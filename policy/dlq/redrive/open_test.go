@@ -362,9 +362,9 @@ func TestCounterNoticesThatAccessWasGranted(t *testing.T) {
 
 	wantDenied("without the ACL", 1)
 	isGranted.Store(true)
-	r.counter.isHiddenSince = time.Now().Add(time.Hour)
+	r.counter.follower.isHiddenSince = time.Now().Add(time.Hour)
 	wantDenied("before the next check", 1)
-	r.counter.isHiddenSince = time.Now().Add(-accessCheckInterval)
+	r.counter.follower.isHiddenSince = time.Now().Add(-accessCheckInterval)
 	wantDenied("after the next check", 0)
 }
 

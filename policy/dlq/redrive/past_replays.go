@@ -20,9 +20,10 @@ type pastReplays struct {
 
 // replayOccasion has what many replays share, so that the index needs only a number for each.
 type replayOccasion struct {
-	user   string            // empty: not known
-	groups history.GroupList // for whom the replay was made; empty: for all
-	atMs   int64
+	user     string            // empty: not known
+	groups   history.GroupList // for whom the replay was made; empty: for all
+	atMs     int64
+	isEdited bool
 }
 
 func newPastReplays() pastReplays {
@@ -39,7 +40,7 @@ func (p *pastReplays) addHistoryEntry(entry *history.Entry) {
 	}
 
 	key, state, _ := p.index.lookupState(entry)
-	occasion := replayOccasion{user: entry.User, groups: entry.ForGroups}
+	occasion := replayOccasion{user: entry.User, groups: entry.ForGroups, isEdited: entry.EditChecksum != 0}
 	if !p.skipsTimes {
 		occasion.atMs = entry.Value
 	}
@@ -89,6 +90,17 @@ func (p *pastReplays) findRound(source history.Entry, group string) (target stri
 		}
 	}
 	return "", time.Time{}
+}
+
+// findEditors returns who has sent a corrected value of a record to one of the targets.
+func (p *pastReplays) findEditors(source history.Entry, targets []string) (isEdited bool, users []string) {
+	for _, source.Target = range targets {
+		if _, state, found := p.index.lookupState(&source); found && p.occasions[state.value].isEdited {
+			isEdited = true
+			users = append(users, p.occasions[state.value].user)
+		}
+	}
+	return isEdited, sortedSet(users)
 }
 
 // latestTime returns when a record was last replayed to one of the targets, or zero.

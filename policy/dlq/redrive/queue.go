@@ -33,6 +33,8 @@ type candidate struct {
 
 	// The checks of the target set the following.
 
+	editedValue     []byte
+	editChecksum    uint32 // 0: the value is not edited
 	copy            copies.Copy
 	repeatingGroups []string
 	refusal         error // the target has refused copy

@@ -179,9 +179,11 @@ func (r *redriver) skipIfWrongGroupsReceive(counts *Result, dead *deadLetter, re
 	switch unsubscribed := r.findUnsubscribedGroups(dead); {
 	case len(repeating) > 0:
 		counts.Skipped.OtherGroups++
+		r.reportSkip(dead, SkipOtherGroups)
 		addGroups(&counts.RepeatingGroups, target, repeating)
 	case len(unsubscribed) > 0:
 		counts.Skipped.NoGroup++
+		r.reportSkip(dead, SkipNoGroup)
 		addGroups(&counts.UnsubscribedGroups, target, unsubscribed)
 	default:
 		return false

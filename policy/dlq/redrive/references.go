@@ -225,6 +225,7 @@ func (r *sourceReplayer) dropUnwantedReferences() {
 			r.result.Duplicates++
 		case cause != "":
 			r.result.countSkippedAsUncertain(cause, 1)
+			r.reportSkippedReference(ref, SkipUncertain)
 		default:
 			wanted = append(wanted, ref)
 		}

@@ -22,6 +22,7 @@ type Replay struct {
 	Target    string
 	Time      time.Time
 	User      string // who has replayed or discarded the record, as the history claims; may be empty
+	Edited    bool   // the copy has a corrected value
 
 	// NoRecord, if it is positive, says instead that so many offsets from Offset on had no record to replay.
 	NoRecord int64
@@ -36,6 +37,7 @@ func newReplay(entry *history.Entry) Replay {
 	switch entry.Kind {
 	case history.Replayed:
 		replay.Target = entry.Target
+		replay.Edited = entry.EditChecksum != 0
 		replay.Time = time.UnixMilli(entry.Value)
 	case history.Discarded:
 		replay.DiscardedFor = entry.Group

@@ -67,7 +67,8 @@ func (t filterTerm) contradicts(other filterTerm) bool {
 	if other.negated {
 		return !slices.ContainsFunc(t.values, func(value string) bool { return !slices.Contains(other.values, value) })
 	}
-	if strings.HasPrefix(t.key, headerPrefix) { // a record can have several headers with one name
+	// A record can have several headers with one name, and a path can lead into an array.
+	if strings.HasPrefix(t.key, headerPrefix) || strings.HasPrefix(t.key, valueKey+".") {
 		return false
 	}
 

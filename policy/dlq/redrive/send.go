@@ -145,6 +145,7 @@ func (r *redriver) planShipments(target *targetTopic, ends []int64, batch []*can
 		claim.Entry.Group = r.scope
 		claim.Entry.Value = r.Now().UnixMilli()
 		claim.Entry.User = r.User
+		claim.Entry.EditChecksum = c.editChecksum
 		if r.sendsRounds {
 			claim.Entry.Round = c.dead.roundOrigin()
 		}

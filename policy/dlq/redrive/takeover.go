@@ -111,7 +111,11 @@ func (r *redriver) takeOverIntent(ctx context.Context, intent *history.Intent) e
 		return err
 	}
 	if !isCertain && !slices.Contains(r.Include, causeInterrupted) {
-		r.result.countSkippedAsUncertain(causeInterrupted, int64(len(r.takeAwaited(intent.Claims))))
+		skipped := r.takeAwaited(intent.Claims)
+		r.result.countSkippedAsUncertain(causeInterrupted, int64(len(skipped)))
+		for _, c := range skipped {
+			r.reportSkip(c.dead, SkipInterrupted)
+		}
 		return nil
 	}
 
@@ -182,7 +186,7 @@ func (r *redriver) prepareWantedCopies(ctx context.Context, s *shipment) error {
 		if !isAccepted && err == nil {
 			delete(r.queue.awaited, claim)
 		}
-		if !isAccepted || c.copy.Record.Partition != s.Intent.Partition {
+		if !isAccepted || c.copy.Record.Partition != s.Intent.Partition || c.editChecksum != claim.Entry.EditChecksum {
 			return err
 		}
 		s.candidates[i] = c

@@ -91,6 +91,8 @@ type Entry struct {
 	User string
 	// Note is why the user has discarded the record, or why a scheduler does not send it. It may be empty.
 	Note string
+	// EditChecksum is the Checksum of a copy whose value User has edited. 0: the copy has the original value.
+	EditChecksum uint32
 	// ForGroups has the groups that a replay to another topic was made for. Empty: all.
 	ForGroups GroupList
 	// Originals is set for Copies since 0.16.0.
@@ -128,6 +130,7 @@ const (
 	exactHeader  = "ackproxy.exact"
 	countHeader  = "ackproxy.max_delivery_count"
 	userHeader   = "ackproxy.user"
+	editedHeader = "ackproxy.edited"
 	noteHeader   = "ackproxy.note"
 	groupsHeader = "ackproxy.groups"
 	claimHeader  = "ackproxy.claim"
@@ -163,6 +166,10 @@ func (e *Entry) Record() *kgo.Record {
 	}
 	if e.Note != "" {
 		record.Headers = append(record.Headers, kgo.RecordHeader{Key: noteHeader, Value: []byte(e.Note)})
+	}
+	if e.EditChecksum != 0 {
+		checksum := strconv.AppendUint(nil, uint64(e.EditChecksum), 16)
+		record.Headers = append(record.Headers, kgo.RecordHeader{Key: editedHeader, Value: checksum})
 	}
 	if e.ForGroups != "" {
 		record.Headers = append(record.Headers, kgo.RecordHeader{Key: groupsHeader, Value: []byte(e.ForGroups)})
@@ -203,6 +210,7 @@ func Parse(r *kgo.Record) (Entry, error) {
 		err4 = nil
 	}
 	maxDeliveryCount, _ := strconv.ParseInt(headerValue(r, countHeader), 10, 16) // 0 without the header
+	editChecksum := parseOptionalChecksum(headerValue(r, editedHeader))
 	dlqTopic, group, _ := strings.Cut(headerValue(r, roundHeader), " ")
 	return Entry{
 		Kind:      Kind(fields[1]),
@@ -222,11 +230,20 @@ func Parse(r *kgo.Record) (Entry, error) {
 		WrittenAt: r.Timestamp,
 
 		MaxDeliveryCount: int16(maxDeliveryCount),
+		EditChecksum:     editChecksum,
 		Claim:            headerValue(r, claimHeader),
 		LeaderEpoch:      headerValue(r, epochHeader),
 		Round:            RoundOrigin{DLQTopic: dlqTopic, Group: group},
 		IsTombstone:      r.Value == nil,
 	}, cmp.Or(err1, err2, err3, err4)
+}
+
+func parseOptionalChecksum(text string) uint32 {
+	if text == "" { // strconv would allocate an error for nearly every entry
+		return 0
+	}
+	checksum, _ := strconv.ParseUint(text, 16, 32)
+	return uint32(checksum)
 }
 
 func headerValue(r *kgo.Record, key string) string {
