@@ -29,6 +29,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/kafka/dlqname"
 	"github.com/ackproxy/ackproxy/internal/kafka/kafkaclient"
 	"github.com/ackproxy/ackproxy/internal/kafka/kafkaread"
+	"github.com/ackproxy/ackproxy/internal/kafka/serde"
 	"github.com/ackproxy/ackproxy/internal/settings"
 	"github.com/ackproxy/ackproxy/policy/dlq"
 	"github.com/ackproxy/ackproxy/policy/dlq/redrive"
@@ -93,7 +94,8 @@ type dlqLocation struct {
 	spoolDir string                  // spool directory of the policy; empty if it has none
 	limits   redrive.ConfiguredLimit // may be nil
 	proxy    localProxy
-	routing  *dlq.Config // says which jobs are retried, and where; nil if none is known to be
+	routing  *dlq.Config    // says which jobs are retried, and where; nil if none is known to be
+	decoder  *serde.Decoder // for keys and values; nil has no schema registry
 }
 
 func (f *dlqFlags) resolveLocation(cmd *cobra.Command) (dlqLocation, error) {
