@@ -1,6 +1,7 @@
 package serde
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -26,6 +27,8 @@ type Registry struct {
 	BearerToken    string
 	Headers        map[string]string // for each request
 	TLS            *tls.Config       // nil for the system's CAs
+
+	UnauthorizedHint string // what to do if the registry asks for credentials; may be empty
 }
 
 // ParseRegistryURL checks the URL of a schema registry. Its error does not repeat the URL, which may have a password.
@@ -54,8 +57,9 @@ type namedText struct {
 }
 
 type registryClient struct {
-	client *sr.Client
-	hosts  string // for messages
+	client           *sr.Client
+	hosts            string // for messages
+	unauthorizedHint string
 }
 
 func newRegistryClient(registry Registry) (*registryClient, error) {
@@ -97,7 +101,7 @@ func newRegistryClient(registry Registry) (*registryClient, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &registryClient{client: client, hosts: strings.Join(hosts, ", ")}, nil
+	return &registryClient{client: client, hosts: strings.Join(hosts, ", "), unauthorizedHint: registry.UnauthorizedHint}, nil
 }
 
 // limitedTransport limits the size of responses, which the client reads into memory.
@@ -204,7 +208,7 @@ func (c *registryClient) describeError(err error, wanted string) error {
 	case !ok:
 		return fmt.Errorf("%s has sent something that is not a schema (check its URL)", registry)
 	case response.StatusCode == http.StatusUnauthorized:
-		return fmt.Errorf("%s needs credentials, or has refused them (HTTP 401)", registry)
+		return fmt.Errorf("%s needs credentials, or has refused them (%s)", registry, cmp.Or(c.unauthorizedHint, "HTTP 401"))
 	case response.StatusCode == http.StatusForbidden:
 		return fmt.Errorf("%s does not allow this user to read %s (HTTP 403)", registry, wanted)
 	case response.StatusCode == http.StatusNotFound && response.ErrorCode > http.StatusNotFound:

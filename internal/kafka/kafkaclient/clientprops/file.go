@@ -1,8 +1,10 @@
 // Package clientprops reads the connection settings in a Kafka client's properties file, with the keys of Java or of
 // librdkafka. It ignores all other keys. No message contains a value that could be a secret. Start with Parse and File.
+// ParseRegistry reads the settings of a schema registry.
 package clientprops
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 
@@ -34,7 +36,7 @@ func Parse(path string, data []byte, overrides Overrides) (file *File, mistakes,
 	if len(r.mistakes) > 0 {
 		return file, r.mistakes, nil
 	}
-	if len(r.properties) == 0 {
+	if len(r.properties) == 0 && !namesRegistry(data) {
 		r.addWarning("", "the file has no connection settings",
 			"write keys such as bootstrap.servers and security.protocol, without a prefix")
 	}
@@ -64,13 +66,14 @@ func Bootstrap(data []byte) []string {
 type reader struct {
 	path               string
 	overrides          Overrides
+	keys               *regexp.Regexp // the keys that are read; all others are ignored
 	properties         map[string]property
 	bootstrap          []string
 	mistakes, warnings []*settings.Mistake
 }
 
 func newReader(path string, data []byte, overrides Overrides) *reader {
-	r := &reader{path: path, overrides: overrides, properties: map[string]property{}}
+	r := &reader{path: path, overrides: overrides, keys: connectionKey, properties: map[string]property{}}
 	r.parseProperties(data)
 	return r
 }

@@ -160,3 +160,11 @@ func TestDisabledHostNameCheckIsAWarning(t *testing.T) {
 		t.Errorf("got the mistakes %v and the warnings %v, want only a warning with server_name", mistakes, warnings)
 	}
 }
+
+func TestRegistryKeysCannotBreakAFile(t *testing.T) {
+	t.Parallel()
+	const text = "schema.registry.url=http://registry\nbasic.auth.user.info=\\u\nschema.registry.ssl.truststore.location=a\\tb\n"
+	if _, mistakes, warnings := Parse("client.properties", []byte(text), Overrides{}); len(mistakes)+len(warnings) > 0 {
+		t.Errorf("got the mistakes %v and the warnings %v; want none", mistakes, warnings)
+	}
+}

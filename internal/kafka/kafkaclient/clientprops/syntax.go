@@ -64,7 +64,7 @@ func (r *reader) refuseUnusualSpaceAtKey(line string, number int) {
 	written := keyAndValue.FindStringSubmatch(line)[1]
 	meant := keyAndValue.FindStringSubmatch(strings.TrimLeft(line, " "+settings.UnusualSpaces))[1]
 	meant = strings.TrimRight(meant, settings.UnusualSpaces)
-	if meant != written && connectionKey.MatchString(meant) {
+	if meant != written && r.keys.MatchString(meant) {
 		r.setConnectionProperty(meant, "", number)
 		r.addError(meant, "has a no-break or zero-width space beside its key", "type the line again")
 	}
@@ -73,7 +73,7 @@ func (r *reader) refuseUnusualSpaceAtKey(line string, number int) {
 // refuseSwallowedProtocol looks at the lines of one value, as after a directory that ends with a backslash.
 func (r *reader) refuseSwallowedProtocol(lines []string, firstNumber int) {
 	const key = "security.protocol"
-	if connectionKey.MatchString(keyAndValue.FindStringSubmatch(trimIndent(lines[0]))[1]) {
+	if r.keys.MatchString(keyAndValue.FindStringSubmatch(trimIndent(lines[0]))[1]) {
 		return // its value is checked later
 	}
 	for i, line := range lines[1:] {
@@ -117,7 +117,7 @@ func (r *reader) addLibrdkafkaLine(line string, number int) {
 
 func (r *reader) addJavaLine(line string, number int, wasUnicode bool) {
 	key := keyAndValue.FindStringSubmatch(line)[1]
-	if !connectionKey.MatchString(key) {
+	if !r.keys.MatchString(key) {
 		return
 	}
 
@@ -147,7 +147,7 @@ var connectionKey = regexp.MustCompile(
 
 // setConnectionProperty trims the value, as both Kafka and kcat do.
 func (r *reader) setConnectionProperty(key, value string, line int) {
-	if connectionKey.MatchString(key) {
+	if r.keys.MatchString(key) {
 		r.properties[key] = property{value: strings.Trim(value, " \t\f\r\n"), line: line}
 	}
 }

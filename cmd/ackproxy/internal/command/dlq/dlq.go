@@ -67,6 +67,9 @@ type dlqFlags struct {
 	policy    string
 	cluster   string
 	bootstrap []string
+	registry  cli.RegistryURLs
+
+	kafkaClient config.KafkaClient // of the configuration, once it is loaded
 }
 
 func (f *dlqFlags) addToCommand(cmd *cobra.Command) {
@@ -79,6 +82,7 @@ func (f *dlqFlags) addToCommand(cmd *cobra.Command) {
 	cmd.Flags().StringSliceVar(&f.bootstrap, "bootstrap", nil,
 		"use the brokers at `ADDR,ADDR` instead of a configuration, without SASL; SSL://ADDR uses TLS")
 	cli.AddAdminFlag(cmd, &f.admin)
+	cli.AddSchemaRegistryFlag(cmd, &f.registry)
 
 	// The help shows one way to name brokers. "ackproxy help connecting" has the others.
 	for _, name := range []string{"bootstrap", "from", "upstream", "source"} {
@@ -100,10 +104,18 @@ type dlqLocation struct {
 
 func (f *dlqFlags) resolveLocation(cmd *cobra.Command) (dlqLocation, error) {
 	location, err := f.findLocation(cmd)
-	if err == nil {
-		location.opts = cli.WatchBrokers(cmd, location.opts)
+	if err != nil {
+		return location, err
 	}
+
+	location.opts = cli.WatchBrokers(cmd, location.opts)
+	location.decoder, err = f.newDecoder()
 	return location, err
+}
+
+// newDecoder uses the properties file only if the configuration was loaded before.
+func (f *dlqFlags) newDecoder() (*serde.Decoder, error) {
+	return cli.NewDecoder(f.registry, f.kafkaClient)
 }
 
 func (f *dlqFlags) findLocation(cmd *cobra.Command) (dlqLocation, error) {
@@ -132,6 +144,7 @@ func (f *dlqFlags) findLocation(cmd *cobra.Command) (dlqLocation, error) {
 	if err != nil {
 		return dlqLocation{}, err
 	}
+	f.kafkaClient = c.KafkaClient
 
 	hasPolicy := slices.ContainsFunc(c.Policies, func(p config.Policy) bool { return p.Implementation() == "dlq" })
 	if !hasPolicy && !cli.NamesCluster(cmd) {
@@ -219,7 +232,8 @@ func (f *dlqFlags) locationWithoutPolicy(cmd *cobra.Command) (dlqLocation, error
 
 // suggestDLQCommand returns a dlq command for the same cluster as cmd.
 func suggestDLQCommand(cmd *cobra.Command, name string, args ...string) string {
-	cluster := cli.ConnectionFlags(cmd, "admin", "config", "policy", "cluster", "bootstrap", "from", "upstream", "source")
+	cluster := cli.ConnectionFlags(cmd, "admin", "config", "policy", "cluster", "bootstrap", "from", "upstream", "source",
+		cli.SchemaRegistryFlag)
 	return suggest.Command(slices.Concat([]string{"dlq", name}, cluster, args)...)
 }
 

@@ -5,10 +5,8 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
-	"unicode"
 	"unicode/utf8"
 
 	"github.com/spf13/cobra"
@@ -24,11 +22,7 @@ import (
 	"github.com/ackproxy/ackproxy/policy/dlq/redrive"
 )
 
-const (
-	defaultShowLimit = 10
-	// maxShownBytes limits one key, header or value in the text output.
-	maxShownBytes = 16 << 10
-)
+const defaultShowLimit = 10
 
 func newShowCmd() *cobra.Command {
 	cmd := &cobra.Command{
@@ -39,22 +33,30 @@ its key, headers and value. A heading names the source record, as TOPIC/PARTITIO
 
 A job with scheduled retries is printed once: its outcome, its latest rounds, and its latest dead letter.
 
-Binary data is shown as hex, control characters are escaped, and fields are cut after 16 KiB.
--o json has the exact bytes, in key_base64 and value_base64. With -o json or --limit 0, the dead
-letters come in the order of their topics, one for each round.` + clusterHelp + filterHelp + `
+Avro, Protobuf and JSON Schema in Confluent's wire format are shown as JSON. The schemas come from
+--schema-registry, or from schema.registry.url in the file of --command-config. Other binary data is
+shown as hex, control characters are escaped, and fields are cut after 16 KiB.
+
+-o json has the exact bytes in key_base64 and value_base64, and the JSON in key_json and value_json.
+With -o json or --limit 0, the dead letters come in the order of their topics, one for each round.
+
+--value-only prints the whole value of one dead letter, to correct it for "dlq redrive --value-file".
+If several dead letters match, exactly one of them must be open.` + clusterHelp + filterHelp + `
 
 Exit codes:
   0  the dead letters were printed, or none matches
-  1  something could not be read
+  1  something could not be read, or --value-only has no value to print
   2  the configuration or the command line is wrong`,
 		Example: `  ackproxy dlq show --topic dlq.orders --filter key=order-17
-  ackproxy dlq show --bootstrap-server localhost:9092 --filter header.tenant=acme --limit 0 -o json`,
+  ackproxy dlq show --bootstrap-server localhost:9092 --filter header.tenant=acme --limit 0 -o json
+  ackproxy dlq show --topic dlq.orders --filter key=order-17 --value-only > value.json`,
 		Args: cobra.NoArgs,
 	}
 
 	i := &inspection{cmd: cmd, showsPayloads: true}
 	i.bindCommand()
 	cmd.Flags().IntVar(&i.limit, "limit", defaultShowLimit, "print at most `N` dead letters; 0 means all")
+	i.addValueOnlyFlag()
 	return cmd
 }
 
@@ -80,11 +82,16 @@ func keyValueAsTextAndBase64(key, value []byte) keyValue {
 type shownDeadLetter struct {
 	*redrive.Letter
 	keyValue
+	decodedKeyValue
 	Headers []keyValue `json:"headers"`
 }
 
 // showDeadLetter prints a dead letter, defers it behind the open ones, or stops the reading if the limit is reached.
 func (i *inspection) showDeadLetter(l *redrive.Letter, record *kgo.Record) error {
+	if i.payloads.onlyValue != nil {
+		i.truncated = i.payloads.onlyValue.add(l, record)
+		return nil
+	}
 	if i.limit > 0 && i.shown == i.limit {
 		i.matched++
 		i.truncated = true
@@ -92,7 +99,8 @@ func (i *inspection) showDeadLetter(l *redrive.Letter, record *kgo.Record) error
 	}
 
 	if i.isPartOfJob(l) {
-		if i.jobs.add(l, i.limit, func() *shownDeadLetter { return newShownDeadLetter(new(*l), cloneRecord(record)) }) {
+		keep := func() *shownDeadLetter { return i.newShownDeadLetter(new(*l), cloneRecord(record)) }
+		if i.jobs.add(l, i.limit, keep) {
 			i.matched++
 		}
 		return nil
@@ -101,13 +109,13 @@ func (i *inspection) showDeadLetter(l *redrive.Letter, record *kgo.Record) error
 	i.matched++
 	if i.format == cli.FormatJSON {
 		i.shown++
-		return cli.WriteJSON(i.cmd.OutOrStdout(), newShownDeadLetter(l, record))
+		return cli.WriteJSON(i.cmd.OutOrStdout(), i.newShownDeadLetter(l, record))
 	}
 	if !i.shouldDefer(l) {
-		return i.printShownText(newShownDeadLetter(l, record).formatText(i.explainCommand(l), nil))
+		return i.printShownText(i.newShownDeadLetter(l, record).formatText(i.explainCommand(l), nil))
 	}
 	if i.shown+len(i.deferred) < i.limit { // as text, because the record would keep its fetch response in memory
-		i.deferred = append(i.deferred, newShownDeadLetter(l, record).formatText(i.explainCommand(l), nil))
+		i.deferred = append(i.deferred, i.newShownDeadLetter(l, record).formatText(i.explainCommand(l), nil))
 	}
 	return nil
 }
@@ -157,15 +165,16 @@ func (i *inspection) printShownText(text string) error {
 	return nil
 }
 
-func newShownDeadLetter(l *redrive.Letter, record *kgo.Record) *shownDeadLetter {
+func (i *inspection) newShownDeadLetter(l *redrive.Letter, record *kgo.Record) *shownDeadLetter {
 	var headers []policy.RecordHeader
 	for _, h := range record.Headers {
 		headers = append(headers, policy.RecordHeader(h))
 	}
 	shown := shownDeadLetter{
-		Letter:   l,
-		keyValue: keyValueAsTextAndBase64(record.Key, record.Value),
-		Headers:  []keyValue{},
+		Letter:          l,
+		keyValue:        keyValueAsTextAndBase64(record.Key, record.Value),
+		decodedKeyValue: i.decodeKeyValue(record),
+		Headers:         []keyValue{},
 	}
 	for _, h := range letter.Original(headers) {
 		shown.Headers = append(shown.Headers, keyValueAsTextAndBase64([]byte(h.Key), h.Value))
@@ -220,7 +229,11 @@ func describeStatus(l *redrive.Letter) string {
 		if len(strings.Split(l.Copies, ",")) < len(strings.Split(l.ReturnedTo, ",")) { // an old replay names no copy
 			target = term.Visible(l.ReturnedTo)
 		}
-		events = append(events, "replayed to "+target+describeActor(l.ReplayedBy, l.ReplayedAt))
+		replay := "replayed to " + target + describeActor(l.ReplayedBy, l.ReplayedAt)
+		if l.Edited {
+			replay += ", with a value edited" + describeActor(l.EditedBy, time.Time{})
+		}
+		events = append(events, replay)
 	}
 	if l.Discarded {
 		events = append(events, "discarded"+describeActor(l.DiscardedBy, l.DiscardedAt))
@@ -285,11 +298,11 @@ func (l *shownDeadLetter) formatText(explainCommand string, rounds []string) str
 		return out.String()
 	}
 
-	printField("key", formatBytes(l.KeyBase64))
+	printField("key", formatDecoded(l.KeyBase64, l.key))
 	for _, h := range l.Headers {
 		printField("header", term.Visible(string(h.KeyBase64))+": "+formatBytes(h.ValueBase64))
 	}
-	printField("value", formatBytes(l.ValueBase64))
+	printField("value", formatDecoded(l.ValueBase64, l.value))
 	return out.String()
 }
 
@@ -299,33 +312,10 @@ func lacksPayload(payloadStatus string, isEmpty bool) bool {
 		(payloadStatus == "" && isEmpty)
 }
 
-// formatBytes returns data as one line that is safe for a terminal. Remarks are in parentheses.
-func formatBytes(data []byte) string {
-	if data == nil {
-		return "(null)"
-	}
-	shown := data[:min(len(data), maxShownBytes)]
-	rest := ""
-	if len(shown) < len(data) {
-		rest = fmt.Sprintf(" (%s: use -o json)", english.Count(len(data)-len(shown), "more byte"))
-	}
-
-	isBinary := func(r rune) bool { return unicode.IsControl(r) && !strings.ContainsRune("\t\n\r\a\x1b", r) }
-	if !utf8.Valid(data) || bytes.ContainsFunc(data, isBinary) {
-		return fmt.Sprintf("(hex) %x%s", shown, rest)
-	}
-
-	text := strings.ToValidUTF8(string(shown), "") // the cut may have split a character
-	isAmbiguous := text == "" || text != strings.TrimSpace(text) || strings.ContainsAny(text[:1], `("`)
-	if isAmbiguous {
-		return strconv.Quote(text) + rest
-	}
-	return term.Visible(text) + rest
-}
-
 // printShowSummary writes to standard error, so that standard output has only dead letters.
 func (i *inspection) printShowSummary(readAll bool) {
 	switch {
+	case i.payloads.onlyValue != nil: // its error says what has matched
 	case i.matched > i.shown && len(i.deferred) > 0:
 		i.cmd.PrintErrf("%s %d of the matching dead letters, open ones first. --limit 0 prints all.\n",
 			english.OneOrMany(i.shown, "This is", "These are"), i.shown)
