@@ -69,6 +69,14 @@ func (f Filter) Undecodable() Undecodable {
 	return count
 }
 
+// takeCause returns why a value could not be decoded, if one could not since the last call.
+func (v *valueReader) takeCause() error {
+	cause := v.cause
+	v.cause = nil
+	clear(v.isClosed)
+	return cause
+}
+
 func isValueKey(key string) bool { return key == valueKey || strings.HasPrefix(key, valueKey+".") }
 
 // putValueTermsLast spares the decoding of the values that another condition rules out.

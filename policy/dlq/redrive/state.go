@@ -139,18 +139,24 @@ func (c *catalog) judge(f failure) deadLetter {
 			Time:          time.UnixMilli(f.failedAtMs),
 			Timestamp:     time.UnixMilli(f.recordMs),
 		},
-		source: history.Entry{
-			Kind:      history.Replayed,
-			Topic:     origin.topic,
-			TopicID:   origin.topicID,
-			Partition: origin.partition,
-			Offset:    f.offset,
-			Checksum:  f.checksum,
-			Target:    origin.target,
-		},
+		source: f.sourceEntry(),
 	}
 	c.setState(&dead)
 	return dead
+}
+
+// sourceEntry returns deadLetter.source.
+func (f *failure) sourceEntry() history.Entry {
+	origin := f.origin.Value()
+	return history.Entry{
+		Kind:      history.Replayed,
+		Topic:     origin.topic,
+		TopicID:   origin.topicID,
+		Partition: origin.partition,
+		Offset:    f.offset,
+		Checksum:  f.checksum,
+		Target:    origin.target,
+	}
 }
 
 // isNote reports whether a record only has the form of a dead letter, and says that the record was accepted.

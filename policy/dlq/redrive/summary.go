@@ -92,8 +92,7 @@ type countedRound struct {
 // countJobOnce takes a replayed round out of the counts if its job has a later one. So no header can hide a record
 // that is not closed.
 func (s *Summary) countJobOnce(l *Letter, key indexKey) {
-	job := cmp.Or(l.Job, letter.Place{Topic: l.Topic, Partition: l.SourcePartition, Offset: l.SourceOffset}.String())
-	hash := maphash.Comparable(idSeed, [2]string{l.Group, job})
+	hash := hashJob(l.Group, l.Job, letter.Place{Topic: l.Topic, Partition: l.SourcePartition, Offset: l.SourceOffset})
 
 	earlierRound := countedRound{key: key, rounds: int32(l.Rounds)}
 	last, isKnown := s.lastRounds[hash]

@@ -1,0 +1,246 @@
+package redrive
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"slices"
+	"time"
+)
+
+// This file judges the dead letters of a LetterIndex, and counts each record once, as a Summary does.
+
+// ChartSteps is the length of Cause.Arrivals.
+const ChartSteps = 24
+
+// maxViewAge keeps the charts moving while nothing arrives.
+const maxViewAge = time.Minute
+
+// sortedLetter is the number of a dead letter with what it is sorted by.
+type sortedLetter struct {
+	key    int64
+	number uint32
+}
+
+func sortLetters(letters []sortedLetter) {
+	slices.SortFunc(letters, func(a, b sortedLetter) int {
+		if a.key != b.key {
+			return cmp.Compare(a.key, b.key)
+		}
+		return cmp.Compare(a.number, b.number)
+	})
+}
+
+// viewBuilder is the state of one call of buildView.
+type viewBuilder struct {
+	*LetterView
+	index *LetterIndex
+	dueMs map[uint32]int64 // of the dead letters that have a round, and are not closed
+}
+
+func (x *LetterIndex) buildView(now time.Time) LetterView {
+	view := LetterView{
+		Seen:       x.letters.count,
+		validUntil: now.Add(maxViewAge),
+		letters:    x.letters,
+		numbers:    slices.Clone(x.numbers),
+		places:     slices.Clone(x.follower.places),
+		urgencies:  make([]urgency8, x.letters.count),
+	}
+	b := viewBuilder{LetterView: &view, index: x, dueMs: map[uint32]int64{}}
+
+	all := b.judgeAll()
+
+	// The rest needs no catalog, and only this goroutine changes the other fields.
+	x.endTurn()
+	defer x.awaitTurn()
+
+	listed := b.dropEarlierRounds(b.chooseOneLetterPerRecord(all))
+	for i := range listed {
+		listed[i].key = b.letters.at(listed[i].number).failedAtMs
+	}
+	sortLetters(listed)
+	view.listed = make([]uint32, 0, len(listed))
+	for _, l := range slices.Backward(listed) {
+		view.listed = append(view.listed, l.number)
+	}
+
+	b.countCauses(now)
+	return view
+}
+
+// judgeAll returns the dead letters with their siblingHash.
+func (b *viewBuilder) judgeAll() []sortedLetter {
+	count := 0
+	for _, numbers := range b.numbers {
+		count += len(numbers)
+	}
+
+	c := &b.index.inspector.catalog
+	all := make([]sortedLetter, 0, count)
+	for _, numbers := range b.numbers {
+		for _, number := range numbers {
+			entry := b.letters.at(number)
+			dead := c.judge(entry.failure)
+			b.urgencies[number] = urgency8(c.urgencyOf(&dead))
+			if dead.isClosed() && entry.isInScheduledTopic {
+				c.schedule.forget(&dead)
+			} else if !dead.isClosed() && dead.round != (round{}) {
+				b.dueMs[number] = dead.round.dueMs
+			}
+
+			all = append(all, sortedLetter{key: int64(dead.siblingHash()), number: number})
+			if len(all)%chunkLetters == 0 {
+				b.index.endTurn() // waiting requests go first
+				b.index.awaitTurn()
+			}
+		}
+	}
+
+	return all
+}
+
+// urgencyOf is Letter.urgency for a dead letter that is judged, but not described.
+func (c *catalog) urgencyOf(dead *deadLetter) urgency {
+	l := Letter{
+		State:             dead.state(),
+		AcceptedLate:      dead.acceptedLate,
+		BeforeOldPosition: dead.isBeforeOldPosition,
+		isLimitKnown:      dead.LimitUnknown && c.limits.limitOf(dead.Group) > 0,
+	}
+	return l.urgency()
+}
+
+// chooseOneLetterPerRecord reuses the memory of its argument.
+func (b *viewBuilder) chooseOneLetterPerRecord(all []sortedLetter) []sortedLetter {
+	sortLetters(all)
+	chosen := all[:0]
+	records := newRecordIndex()
+	for first, end := 0, 0; first < len(all); first = end {
+		for end < len(all) && all[end].key == all[first].key {
+			end++
+		}
+		if end == first+1 {
+			chosen = append(chosen, all[first])
+			continue
+		}
+
+		// One position can have several records: see recordIndex.
+		clear(records.states)
+		for _, l := range all[first:end] {
+			source := b.letters.at(l.number).sourceEntry()
+			source.Target = ""
+			key, state, found := records.lookupState(&source)
+			if !found {
+				state.value = uint32(len(chosen))
+				chosen = append(chosen, l)
+			} else if b.compareAsWitnesses(l.number, chosen[state.value].number) > 0 {
+				chosen[state.value] = l
+			}
+			records.states[key] = state
+		}
+		if len(records.states) > chunkLetters { // clear would stay slow
+			records = newRecordIndex()
+		}
+	}
+	return chosen
+}
+
+// compareAsWitnesses prefers the more urgent of two dead letters of a record, and then the one that says more.
+func (b *viewBuilder) compareAsWitnesses(one, other uint32) int {
+	rank := func(entry *indexEntry) int {
+		if entry.isPresumed {
+			return 2 * int(entry.payloadRank)
+		}
+		return 2*int(entry.payloadRank) + 1
+	}
+	return cmp.Or(
+		cmp.Compare(b.urgencies[one], b.urgencies[other]),
+		cmp.Compare(rank(b.letters.at(one)), rank(b.letters.at(other))),
+	)
+}
+
+// dropEarlierRounds leaves out a replayed round if its job has a later one.
+func (b *viewBuilder) dropEarlierRounds(letters []sortedLetter) []sortedLetter {
+	lastRounds := map[uint64]uint16{}
+	for _, numbers := range b.numbers {
+		for _, number := range numbers {
+			if entry := b.letters.at(number); entry.job != 0 && entry.rounds > 0 {
+				lastRounds[entry.job] = max(lastRounds[entry.job], entry.rounds)
+			}
+		}
+	}
+	if len(lastRounds) == 0 {
+		return letters
+	}
+
+	return slices.DeleteFunc(letters, func(l sortedLetter) bool {
+		entry := b.letters.at(l.number)
+		return b.urgencyAt(l.number) == urgencyReplayed && entry.rounds < lastRounds[entry.job]
+	})
+}
+
+func (b *viewBuilder) countCauses(now time.Time) {
+	b.chooseChartPeriod(now)
+	keys := b.index.causes.causes
+	b.Causes = make([]Cause, len(keys))
+	records := make([][urgencyCount]int, len(keys))
+	for _, number := range b.listed {
+		entry := b.letters.at(number)
+		cause := &b.Causes[entry.cause]
+		state := b.urgencyAt(number)
+		records[entry.cause][state]++
+
+		failedAt := timeFromHistory(entry.failedAtMs)
+		if step := failedAt.Sub(b.ChartStart) / b.ChartStep; !failedAt.Before(b.ChartStart) {
+			cause.Arrivals[min(step, ChartSteps-1)]++
+		}
+		if state == urgencyScheduled {
+			due := time.UnixMilli(b.dueMs[number]).UTC()
+			cause.NextDue = earlier(cause.NextDue, due)
+			b.validUntil = earlier(b.validUntil, due.Add(maxOverdue))
+		}
+		if !state.isClosed() && !failedAt.IsZero() {
+			cause.Oldest = failedAt // the last in the list is the oldest
+		}
+	}
+
+	for number, key := range keys {
+		cause := &b.Causes[number]
+		cause.ID = key.id()
+		cause.Group = key.group
+		cause.Topic = key.topic
+		cause.Reason = key.reason
+		cause.Template = key.template
+		cause.Mixed = key.isMixed
+		cause.Records = newRecordCounts(records[number])
+		b.Records.Add(cause.Records)
+	}
+}
+
+// id is the same in every process, so that an address outlasts a restart.
+func (k causeKey) id() string {
+	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %q %q %t", k.group, k.topic, k.reason, k.template, k.isMixed))
+	return hex.EncodeToString(sum[:8])
+}
+
+// chooseChartPeriod takes the shortest period that has all dead letters that are not closed.
+func (b *viewBuilder) chooseChartPeriod(now time.Time) {
+	oldest := now
+	for _, number := range slices.Backward(b.listed) {
+		if !b.urgencyAt(number).isClosed() {
+			oldest = time.UnixMilli(b.letters.at(number).failedAtMs)
+			break
+		}
+	}
+
+	const day = 24 * time.Hour
+	for _, step := range []time.Duration{time.Minute, 5 * time.Minute, 15 * time.Minute, time.Hour, 6 * time.Hour, day, 7 * day} {
+		b.ChartStep = step
+		b.ChartStart = now.UTC().Truncate(step).Add(-(ChartSteps - 1) * step)
+		if !oldest.Before(b.ChartStart) {
+			return
+		}
+	}
+}
