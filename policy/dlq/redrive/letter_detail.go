@@ -110,13 +110,27 @@ func (x *LetterIndex) readLetters(
 // LetterDetail is all that is known about a dead letter.
 type LetterDetail struct {
 	Letter
-	Payload    Payload
-	HasPayload bool
+	Payload Payload
+	Listed  ListedLetter // its state can be older than that of Letter
 	// UnconfirmedCause is limit_unknown, below_limit or no_history, if the dead letter is unconfirmed.
 	UnconfirmedCause string
 	// JobRounds has the dead letters of its job, the oldest first, if that has rounds.
 	JobRounds []ListedLetter
 	Outcomes  []CopyOutcome
+}
+
+// CausesToInclude returns the values of Options.Include that a replay of the dead letter needs in its present state.
+func (d *LetterDetail) CausesToInclude() (causes []string) {
+	if d.IsScheduled() {
+		causes = append(causes, IncludeScheduled)
+	}
+	if d.IsUnconfirmed() {
+		causes = append(causes, causeDeliveryLimit, causeNoHistory)
+	}
+	if d.AcceptedLate {
+		causes = append(causes, causeAcceptedLate)
+	}
+	return causes
 }
 
 // CopyOutcome says what has become of the copy of a replay.
@@ -132,7 +146,7 @@ func (x *LetterIndex) Describe(ctx context.Context, view *LetterView, place lett
 		return LetterDetail{}, ErrLetterGone
 	}
 
-	detail := LetterDetail{HasPayload: listed.HasPayload}
+	detail := LetterDetail{Listed: listed}
 	err := x.ReadPayloads(ctx, view, []ListedLetter{listed}, func(_ uint32, payload Payload) { detail.Payload = payload })
 	if err != nil {
 		return LetterDetail{}, err

@@ -119,6 +119,11 @@ type ReplayOutcome struct {
 	Results []Result
 }
 
+// HasHiddenGroups reports whether groups that cannot be seen may receive a replayed record.
+func (o *ReplayOutcome) HasHiddenGroups() bool {
+	return slices.ContainsFunc(o.Results, func(result Result) bool { return result.hasHiddenGroups })
+}
+
 // Skip has the dead letters that were skipped for one cause.
 type Skip struct {
 	Cause   SkipCause
@@ -201,9 +206,4 @@ func (s Selection) Discard(ctx context.Context, o DiscardOptions) (sum DiscardRe
 		}
 	}
 	return sum, nil
-}
-
-// UndecidedCauses has the values of Options.Include with which a run replays every dead letter that is not closed.
-func UndecidedCauses() []string {
-	return []string{IncludeScheduled, causeDeliveryLimit, causeAcceptedLate, causeNoHistory}
 }

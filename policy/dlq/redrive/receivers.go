@@ -202,6 +202,7 @@ func (r *redriver) warnOfHiddenGroups(dead *deadLetter) {
 	switch target, cause := dead.source.Target, r.readers.hiddenCause; {
 	case cause == "":
 	case target == dead.Topic:
+		r.result.hasHiddenGroups = r.result.hasHiddenGroups || cause != mayBeOpenCluster
 		r.warnOnce("every group of " + target + " receives the replayed records, also groups that cannot be seen (" +
 			cause + ")")
 	case len(r.readers.byTopic[target]) == 0:

@@ -51,6 +51,8 @@ type Result struct {
 	RepeatingGroups map[string][]string `json:"repeating_groups,omitempty"`
 	// UnsubscribedGroups has, by target topic, the groups that would not have received Skipped.NoGroup.
 	UnsubscribedGroups map[string][]string `json:"unsubscribed_groups,omitempty"`
+
+	hasHiddenGroups bool // that may receive a replayed record
 }
 
 // Skipped counts records that were not replayed. Each run tries them again.

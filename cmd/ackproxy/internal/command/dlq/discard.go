@@ -57,7 +57,7 @@ Exit codes:
 	addFilterFlag(cmd, &terms)
 	cmd.Flags().StringArrayVar(&topics, "topic", nil, "dead-letter `TOPIC` to read")
 	cmd.Flags().StringVar(&o.Reread, "reread", "",
-		"if dead letters lack the key or header to filter by, look it up in this source `TOPIC`")
+		"if dead letters lack the key, value or header to filter by, look it up in this source `TOPIC`")
 	cmd.Flags().StringVar(&o.Note, "note", "", "why they need no replay: one line of `TEXT`, at most 500 bytes")
 	cmd.Flags().BoolVar(&all, "all", false, "discard all open, unconfirmed and scheduled dead letters that the topic has now")
 	cmd.Flags().BoolVar(&o.DryRun, "dry-run", false, "only show what would be discarded")
@@ -104,11 +104,11 @@ Exit codes:
 	return cmd
 }
 
-// filterWithoutPayloadTerms returns a filter for the dead letters that may match, whatever their unknown key and
+// filterWithoutPayloadTerms returns a filter for the dead letters that may match, whatever their unknown key, value and
 // headers are.
 func filterWithoutPayloadTerms(terms []string) redrive.Filter {
 	needsPayload := func(term string) bool {
-		return strings.HasPrefix(term, "key") || strings.HasPrefix(term, "header.")
+		return strings.HasPrefix(term, "key") || strings.HasPrefix(term, "value") || strings.HasPrefix(term, "header.")
 	}
 	filter, _ := redrive.ParseFilter(slices.DeleteFunc(slices.Clone(terms), needsPayload)) // all terms have been parsed
 	return filter
@@ -163,7 +163,7 @@ func runDiscard(cmd *cobra.Command, format cli.OutputFormat, o redrive.DiscardOp
 		return noDeadLettersError(cmd, o.Topic)
 	case result.Unchecked > 0:
 		n := result.Unchecked
-		o.Warn(fmt.Sprintf("%s may match too, but %s the filter's key or header (add --reread with the source topic, "+
+		o.Warn(fmt.Sprintf("%s may match too, but %s the filter's key, value or header (add --reread with the source topic, "+
 			"or filter by partition and offset)", english.Count(n, "dead letter"), english.OneOrMany(n, "lacks", "lack")))
 	case result.Filtered > 0 && result.Discarded+result.Duplicates+result.Replayed+result.Accepted+result.RunningRounds == 0:
 		o.Warn("the filter matches no dead letter")

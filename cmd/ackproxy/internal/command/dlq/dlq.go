@@ -42,7 +42,7 @@ func New() *cobra.Command {
 		Short: "Inspect, replay, discard and delete dead letters",
 		Long: `A dead letter is the copy of a record that a share group has failed to process. It is open until
 you replay or discard it. Start with "ackproxy dlq inspect": it says what is still open and why, and
-prints the next command.` + clusterHelp,
+prints the next command. "ackproxy dlq ui" does the same work in a browser.` + clusterHelp,
 		Example: `  ackproxy dlq inspect
   ackproxy dlq redrive --topic dlq.orders --dry-run`,
 		Args: cobra.NoArgs,
@@ -50,7 +50,7 @@ prints the next command.` + clusterHelp,
 	}
 
 	cmd.AddCommand(newInspectCmd(), newShowCmd(), newDiscardCmd(), newRedriveCmd(), newPurgeCmd(), newRefusedCmd())
-	cmd.AddCommand(newSchedulerCmd())
+	cmd.AddCommand(newSchedulerCmd(), newUICmd())
 	return cmd
 }
 
@@ -246,11 +246,14 @@ Filters, as in --filter topic=orders. A dead letter must match all of them:
   state                    open, unconfirmed, scheduled, replayed, discarded or accepted
   topic, group, reason,    text, with the wildcards *, ? and [a-z]; write \* for a star, and \[ for a bracket
   message, key, header.NAME, member, client-id, principal, payload, id
+  value                    the whole decoded value, with wildcards, as in value='*cus_1019*'
+  value.PATH               one field of the value, as in value.customer.id=cus_1019
   template                 a message as the table shows it, with <*> for each number; no wildcards
   partition, offset        the place of the record that failed, or of its job's first record
   hops                     how often the job has become a dead letter
   older, newer             an age such as 12h or 7d, or a time such as 2026-01-15T09:30
-Write key.in=a,b for one of several values, and key!=a to exclude a value.`
+Write key.in=a,b for one of several values, and key!=a to exclude a value.
+A value that cannot be decoded matches neither value= nor value!=, and the command then exits with 1.`
 
 func addFilterFlag(cmd *cobra.Command, terms *[]string) {
 	cmd.Flags().StringArrayVar(terms, "filter", nil,

@@ -22,16 +22,31 @@ type localProxy struct {
 
 // isPaused reports whether the proxy pauses a whole group. To the brokers, a paused group looks like a running one.
 func (p localProxy) isPaused(ctx context.Context, group string) bool {
+	matchesGroup := func(paused pattern.Pattern) bool { return paused.Match(group) }
+	return slices.ContainsFunc(p.queryClusters(ctx), func(c source.DLQCluster) bool {
+		return slices.ContainsFunc(c.Paused, matchesGroup)
+	})
+}
+
+// countSpooled returns how many dead letters wait in the proxy's spools.
+func (p localProxy) countSpooled(ctx context.Context) (count int) {
+	for _, c := range p.queryClusters(ctx) {
+		count += int(c.Spooled)
+	}
+	return count
+}
+
+// queryClusters returns what the proxy says about its brokers.
+func (p localProxy) queryClusters(ctx context.Context) []source.DLQCluster {
 	baseURL, err := cli.LocalAdminURL(p.admin)
 	if err != nil || len(p.brokers) == 0 || !source.IsOnThisMachine(baseURL) {
-		return false
+		return nil
 	}
 
 	ctx, cancel := context.WithTimeout(ctx, pauseQueryTimeout)
 	defer cancel()
 	clusters, _ := source.QueryDLQClusters(ctx, baseURL) // often no proxy runs here
-	return slices.ContainsFunc(clusters, func(c source.DLQCluster) bool {
-		matchesGroup := func(paused pattern.Pattern) bool { return paused.Match(group) }
-		return kafkaclient.SharesAddress(c.Brokers.Addresses, p.brokers) && slices.ContainsFunc(c.Paused, matchesGroup)
+	return slices.DeleteFunc(clusters, func(c source.DLQCluster) bool {
+		return !kafkaclient.SharesAddress(c.Brokers.Addresses, p.brokers)
 	})
 }

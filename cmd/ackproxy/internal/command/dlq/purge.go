@@ -83,7 +83,7 @@ Exit codes:
 
 		run.cmd = cmd
 		chosen := spoolSelection{cluster: flags.cluster, topic: o.Topic, filter: o.Filter, withoutPayload: o.Filter}
-		chosen.withSpares = true
+		chosen.deletes = true
 		return runThenFailIfUnseen(cmd, location, chosen, func() error { return run.purge(o) })
 	}
 	return cmd

@@ -133,7 +133,7 @@ var uncertainAdvice = map[string]string{
 // printRetryCommands prints the commands that replay what the run has skipped for lack of a flag.
 func printRetryCommands(cmd *cobra.Command, r redrive.Result, startedAt time.Time) {
 	args := cli.GivenFlags(cmd,
-		"topic", "records", "to", "filter", "include", "afresh", "max-hops", "rate", "batch-records", "limit")
+		"topic", "records", "value-file", "to", "filter", "include", "afresh", "max-hops", "rate", "batch-records", "limit")
 	args = append(args, givenIgnoreGroups(cmd)...)
 	for _, name := range []string{"overwrite", "ignore-timestamps", "dry-run"} {
 		if isSet, _ := cmd.Flags().GetBool(name); isSet {

@@ -20,7 +20,11 @@ func Files() http.Handler {
 		panic(err) // cannot happen, because the file is in the binary
 	}
 
-	serve := http.FileServerFS(page)
+	return WithPageHeaders(http.FileServerFS(page))
+}
+
+// WithPageHeaders adds the headers that keep a browser from loading or leaking anything else.
+func WithPageHeaders(serve http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		h := w.Header()
 		h.Set("Content-Security-Policy", contentSecurityPolicy)
