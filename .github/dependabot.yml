@@ -32,6 +32,7 @@ updates:
       - /e2e/clients/chdb
       - /e2e/clients/duckdb
       - /e2e/clients/python
+      - /e2e/clients/serdes
       - /e2e/testdata/readers
       - /examples/consumer-python
       - /examples/plugin-python

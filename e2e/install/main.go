@@ -1,6 +1,6 @@
 // Command install prepares what the end-to-end tests need: the jars of each Kafka release, the Python environment, the
-// compiled clients, and axe-core for the live page. It puts them into e2e/.cache or $E2E_CACHE. If it has not run, the
-// tests do the same.
+// compiled clients, a schema registry, and axe-core for the live page. It puts them into e2e/.cache or $E2E_CACHE. If it
+// has not run, the tests do the same.
 package main
 
 import (
@@ -11,6 +11,7 @@ import (
 	"github.com/ackproxy/ackproxy/e2e/client"
 	"github.com/ackproxy/ackproxy/e2e/kafka"
 	"github.com/ackproxy/ackproxy/e2e/page"
+	"github.com/ackproxy/ackproxy/e2e/registry"
 )
 
 func main() {
@@ -38,6 +39,12 @@ func main() {
 		if _, err := kafka.Venv(ctx, filepath.Join(root, dir, "requirements.txt")); err != nil {
 			log.Fatal(err)
 		}
+	}
+	if _, err := registry.Install(ctx); err != nil {
+		log.Fatal(err)
+	}
+	if _, err := registry.InstallSerializers(ctx); err != nil {
+		log.Fatal(err)
 	}
 	if _, err := page.Axe(ctx); err != nil {
 		log.Fatal(err)
