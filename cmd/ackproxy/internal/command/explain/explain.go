@@ -36,6 +36,8 @@ group. It names the proxies that it has read, the gaps in their logs, and what i
 
 With --key, --key-hex, --contains, --trace or --header, write only TOPIC. explain then searches that
 topic with your credentials, and shows the key and the history of each record that meets all conditions.
+If you may read the dead-letter topics, it also prints the reason in a record's dead letter. If TOPIC
+has no match, as after its retention, it searches the dead letters: all of them, or those within --since.
 
 For a group of the partition that has no delivery of the record, explain says why: for example, that
 it waits behind a blocked offset. The audit log gives only part of the reason. With a search, -c,
@@ -115,6 +117,7 @@ func (o *options) run(cmd *cobra.Command, args []string) error {
 	}
 
 	x.addReplayHistory(ctx, results)
+	x.addReasons(ctx, results)
 	if o.format == cli.FormatJSON {
 		err = x.printJSON(results)
 	} else {
@@ -141,7 +144,8 @@ func (e *explainer) resolveRecordsToExplain(arg string) ([]recordToExplain, erro
 			return nil, err
 		}
 		e.sourceNamed = true
-		return e.search.findNewestMatches(e.cmd, e.records, conditions)
+		findByDeadLetters := func() []recordToExplain { return e.findByDeadLetters(arg, conditions) }
+		return e.search.findNewestMatches(e.cmd, e.records, conditions, findByDeadLetters)
 	}
 
 	record, err := source.ParseRecord(arg)

@@ -23,6 +23,10 @@ const searchFlags = "--key, --key-hex, --contains, --trace or --header"
 // condition is one thing that a record must have.
 type condition func(*kgo.Record) bool
 
+func meetsAll(conditions []condition, r *kgo.Record) bool {
+	return !slices.ContainsFunc(conditions, func(met condition) bool { return !met(r) })
+}
+
 // parseConditions returns what the flags ask for, or nil if the record is named by its offset.
 func (s *search) parseConditions(cmd *cobra.Command) (all []condition, err error) {
 	if cmd.Flags().Changed("key") {

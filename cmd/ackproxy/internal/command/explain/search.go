@@ -17,7 +17,6 @@ import (
 	"github.com/ackproxy/ackproxy/internal/inspect/source/kafkalog"
 	"github.com/ackproxy/ackproxy/internal/kafka/kafkaread"
 	"github.com/ackproxy/ackproxy/internal/util/english"
-	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/dlq/letter"
 )
 
@@ -84,6 +83,11 @@ type recordToExplain struct {
 	key          *shownKey
 	timestamp    time.Time
 	replayedFrom letter.Info // the dead letter from which a redrive has replayed it; without an ID if none has
+	reasons      reasons
+
+	// These are set if the search has found only a dead letter of the record.
+	deadLetter     string // as TOPIC/PARTITION/OFFSET
+	deadLetterTime time.Time
 }
 
 // scanResult is one pass over a topic.
@@ -99,11 +103,12 @@ type scanResult struct {
 }
 
 // findNewestMatches returns the newest records that meet all conditions, oldest first. It reads all partitions even for
-// a key, because producers differ in how they choose one.
+// a key, because producers differ in how they choose one. If the topic has none, it returns those of findElsewhere.
 func (s *search) findNewestMatches(
 	cmd *cobra.Command,
 	topic *kafkalog.Topic,
 	conditions []condition,
+	findElsewhere func() []recordToExplain,
 ) ([]recordToExplain, error) {
 	stop := cli.ShowProgress(cmd, topic)
 	result, err := s.scanTopic(cmd, topic, conditions)
@@ -117,6 +122,12 @@ func (s *search) findNewestMatches(
 	}
 	if result.Unreadable > 0 {
 		cmd.PrintErrf("batches that could not be read: %d\n", result.Unreadable)
+	}
+
+	if err == nil && result.found == 0 {
+		if matches := findElsewhere(); len(matches) > 0 {
+			return matches, nil
+		}
 	}
 
 	switch {
@@ -157,7 +168,7 @@ func (s *search) scanTopic(
 	isSimilar := containsText(text)
 	result.Visited, err = topic.Records(cli.ContextOf(cmd), s.since.Time, func(r *kgo.Record) {
 		result.read++
-		if !slices.ContainsFunc(conditions, func(met condition) bool { return !met(r) }) {
+		if meetsAll(conditions, r) {
 			result.addMatch(r, s.max)
 		} else if result.found == 0 {
 			result.addNonMatchingRecord(r, text != "" && isSimilar(r))
@@ -174,12 +185,7 @@ func (s *scanResult) addMatch(r *kgo.Record, limit int) {
 		timestamp: r.Timestamp,
 	}
 
-	var headers []policy.RecordHeader
-	for _, h := range r.Headers {
-		headers = append(headers, policy.RecordHeader(h))
-	}
-
-	if info, _ := letter.Read(headers); info.Topic == "" { // a dead letter itself names its topic
+	if info, _ := letter.Read(headersOf(r)); info.Topic == "" { // a dead letter itself names its topic
 		match.replayedFrom = info
 	}
 
