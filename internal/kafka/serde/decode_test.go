@@ -121,7 +121,8 @@ func TestAvroLogicalTypes(t *testing.T) {
 func TestProtobufBuiltinImportsAndMessageIndexes(t *testing.T) {
 	t.Parallel()
 	s := newShop(t)
-	text := `syntax = "proto3"; import "confluent/meta.proto"; import "confluent/type/decimal.proto";`
+	text := `syntax = "proto3"; import "confluent/meta.proto"; import "confluent/types/decimal.proto";
+		import "confluent/type/variant.proto";`
 	for _, name := range strings.Fields("calendar_period color date datetime dayofweek decimal expr fraction interval " +
 		"latlng money month phone_number postal_address quaternion timeofday") {
 		text += `import "google/type/` + name + `.proto";`
@@ -129,7 +130,7 @@ func TestProtobufBuiltinImportsAndMessageIndexes(t *testing.T) {
 	schema := s.registry.Add(sr.TypeProtobuf, text+`message First {}
 		message Second {
 			map<string, string> labels = 1;
-			message Price { confluent.type.Decimal net = 1 [(confluent.field_meta) = {doc: "net"}]; }
+			message Price { confluent.type.Decimal net = 1 [(confluent.field_meta) = {rules: [{name: "positive"}]}]; }
 		}`)
 
 	const indexes = "\x04\x02\x00" // two indexes: 1 and 0
@@ -235,6 +236,11 @@ func TestLimits(t *testing.T) {
 		deepProto = append(binary.AppendUvarint([]byte{0x0a}, uint64(len(deepProto))), deepProto...)
 	}
 
+	splitProto := append(binary.AppendUvarint([]byte{0x7a}, 4<<20), huge[:4<<20]...)
+	for range 20 {
+		splitProto = append(binary.AppendUvarint([]byte{0x0a, 0, 0x0a}, uint64(len(splitProto))), splitProto...)
+	}
+
 	avroList := s.registry.AddAvro(`{"type":"record","name":"L","fields":[{"name":"next","type":["null","L"]}]}`)
 	endless := s.registry.Add(sr.TypeAvro, `{"type":"record","name":"L","fields":[{"name":"next","type":"L"}]}`)
 	nulls := s.registry.AddAvro(`{"type":"array","items":"null"}`)
@@ -245,15 +251,16 @@ func TestLimits(t *testing.T) {
 		data []byte
 		want string
 	}{
-		"huge Avro":        {data: s.registry.AddAvro(`"string"`).Encode(string(huge)), want: "too large"},
-		"huge Protobuf":    {data: protoList.Frame(append([]byte{0}, huge...)), want: "too large"},
-		"deep Avro":        {data: avroList.Frame(append(bytes.Repeat([]byte{2}, levels), 0)), want: "levels deep"},
-		"endless Avro":     {data: endless.Frame(nil), want: "levels deep"},
-		"deep Protobuf":    {data: protoList.Frame(append([]byte{0}, deepProto...)), want: "levels deep"},
-		"deep JSON Schema": {data: s.json.Frame(deepJSON), want: "levels deep"},
-		"2^62 nulls":       {data: nulls.Frame(binary.AppendVarint(nil, 1<<62)), want: "too many items"},
-		"many fields":      {data: protoList.Frame([]byte("\x00" + strings.Repeat("\x10\x01", 1<<20))), want: "too many"},
-		"huge schema":      {data: hugeSchema.Frame([]byte{0}), want: "schema is too large"},
+		"huge Avro":            {data: s.registry.AddAvro(`"string"`).Encode(string(huge)), want: "too large"},
+		"huge Protobuf":        {data: protoList.Frame(append([]byte{0}, huge...)), want: "too large"},
+		"deep Avro":            {data: avroList.Frame(append(bytes.Repeat([]byte{2}, levels), 0)), want: "levels deep"},
+		"endless Avro":         {data: endless.Frame(nil), want: "levels deep"},
+		"deep Protobuf":        {data: protoList.Frame(append([]byte{0}, deepProto...)), want: "levels deep"},
+		"deep JSON Schema":     {data: s.json.Frame(deepJSON), want: "levels deep"},
+		"2^62 nulls":           {data: nulls.Frame(binary.AppendVarint(nil, 1<<62)), want: "too many items"},
+		"many fields":          {data: protoList.Frame([]byte("\x00" + strings.Repeat("\x10\x01", 1<<20))), want: "too many"},
+		"merged at each level": {data: protoList.Frame(append([]byte{0}, splitProto...)), want: "too many"},
+		"huge schema":          {data: hugeSchema.Frame([]byte{0}), want: "schema is too large"},
 	} {
 		wantError(t, name, s.decoder.Decode(t.Context(), c.data).Err, c.want)
 	}

@@ -15,9 +15,9 @@ import (
 )
 
 // maxIndentedBytes limits an edited text before its indentation is known.
-const maxIndentedBytes = 32 * MaxEditedBytes
+const maxIndentedBytes = 64 * MaxEditedBytes
 
-var errEditedTooLarge = fmt.Errorf("the edited value is larger than %d MiB", MaxEditedBytes>>20)
+var errEditedTooLarge = fmt.Errorf("the edited value is larger than %d KiB", MaxEditedBytes>>10)
 
 // Edit encodes the edited form of the Text that Decode has returned for original. The result has the schema of the
 // original, and the original's bytes for all that is unchanged. Indentation, a byte order mark, and the line ends of an

@@ -11,8 +11,8 @@ const (
 	MaxShownBytes = 256 << 10
 	// MaxPrintedBytes is where a list of values in a terminal cuts each. Edit refuses a text that was cut there.
 	MaxPrintedBytes = 16 << 10
-	// MaxEditedBytes limits an edited text. The indentation of JSON does not count.
-	MaxEditedBytes = 1 << 20
+	// MaxEditedBytes limits an edited text. White space in JSON does not count.
+	MaxEditedBytes = 2 * MaxShownBytes
 	// MaxEncodedBytes is the largest Avro or Protobuf value that is decoded. Text and JSON have no such limit.
 	MaxEncodedBytes = 8 << 20
 	// MaxDecodedBytes limits the JSON of an Avro or Protobuf value.

@@ -48,25 +48,14 @@ func editMessage(message protoreflect.MessageDescriptor, original []byte, shown,
 	}
 
 	e := messageEditor{message: message, original: original, fields: fields}
-	if shortFormOf(message) == formNone {
+	switch shortFormOf(message) {
+	case formNone:
 		return e.editFields(shown, edited)
+	case formWrapper, formValue:
+		return e.editOnlyField(shown, edited)
+	default:
+		return e.editFormatted(edited)
 	}
-
-	r := protoRenderer{output: output{maxSize: MaxDecodedBytes}}
-	if err := r.renderFields(message, fields); err != nil {
-		return nil, err
-	}
-	shownFields, err := parseTree(r.text)
-	if err != nil {
-		return nil, err
-	}
-
-	editedFields, err := expandShortForm(message, shownFields, edited)
-	if err != nil {
-		return nil, err
-	}
-	e.hidesNames = editedFields != edited
-	return e.editFields(shownFields, editedFields)
 }
 
 // messageEditor replaces the occurrences of changed fields in a message. All others stay, also the unknown ones.

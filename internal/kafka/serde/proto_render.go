@@ -8,8 +8,12 @@ import (
 // has its zero value, or null if it has presence. Of a oneof, only the member that is set appears.
 type protoRenderer struct {
 	output
-	stack wireFields // of all messages that are open
+	stack     wireFields // of all messages that are open
+	openBytes int        // the sum of their sizes
 }
+
+// maxOpenBytes bounds the memory for a message that occurs in parts at each level, where each level is a copy.
+const maxOpenBytes = 8 * MaxEncodedBytes
 
 func (s *protoSchema) render(payload []byte) ([]byte, error) {
 	message, body, err := s.findMessage(payload)
@@ -30,6 +34,11 @@ func (s *protoSchema) render(payload []byte) ([]byte, error) {
 }
 
 func (r *protoRenderer) renderMessage(message protoreflect.MessageDescriptor, data []byte) error {
+	r.openBytes += len(data)
+	if r.openBytes > maxOpenBytes {
+		return errTooLong
+	}
+
 	first := len(r.stack)
 	stack, err := appendWireFields(r.stack, data)
 	if err != nil {
@@ -39,6 +48,7 @@ func (r *protoRenderer) renderMessage(message protoreflect.MessageDescriptor, da
 
 	err = r.renderWellKnownOrFields(message, stack[first:])
 	r.stack = r.stack[:first]
+	r.openBytes -= len(data)
 	return err
 }
 

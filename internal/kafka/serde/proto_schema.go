@@ -84,7 +84,6 @@ func rebuildFile(file protoreflect.FileDescriptor, built *protoregistry.Files) (
 }
 
 func findBuiltinProto(name string) (protocompile.SearchResult, error) {
-	name = strings.Replace(name, "confluent/types/", "confluent/type/", 1) // as Python's client calls the directory
 	text, err := builtinProtos.ReadFile("builtin/" + name)
 	if err != nil {
 		return protocompile.SearchResult{}, errors.New("the registry has no reference for the import " + name)

@@ -44,7 +44,7 @@ func shortFormOf(message protoreflect.MessageDescriptor) shortForm {
 		return formTimestamp
 	case name == "Duration" && hasSecondsAndNanos:
 		return formDuration
-	case name == "Value" && fields.Len() == len(valueFieldIndexes)-1:
+	case name == "Value" && hasValueFields(message):
 		return formValue
 	case fields.Len() != 1 || (name != "Struct" && !strings.HasSuffix(name, "Value")):
 		return formNone
@@ -52,6 +52,13 @@ func shortFormOf(message protoreflect.MessageDescriptor) shortForm {
 		return formNone
 	}
 	return formWrapper
+}
+
+func hasValueFields(message protoreflect.MessageDescriptor) bool {
+	fields := message.Fields()
+	return hasKinds(message, protoreflect.EnumKind, protoreflect.DoubleKind, protoreflect.StringKind,
+		protoreflect.BoolKind, protoreflect.MessageKind, protoreflect.MessageKind) &&
+		fields.Get(4).Message().Name() == "Struct" && fields.Get(5).Message().Name() == "ListValue"
 }
 
 func hasKinds(message protoreflect.MessageDescriptor, kinds ...protoreflect.Kind) bool {
@@ -67,7 +74,7 @@ func hasKinds(message protoreflect.MessageDescriptor, kinds ...protoreflect.Kind
 	return true
 }
 
-// valueFieldIndexes says which field of google.protobuf.Value takes a kind of JSON. Two kinds share a field.
+// valueFieldIndexes says which field of google.protobuf.Value takes a kind of JSON.
 var valueFieldIndexes = map[jsontext.Kind]int{
 	jsontext.KindNull:        0,
 	jsontext.KindNumber:      1,
@@ -105,34 +112,72 @@ func (r *protoRenderer) renderWellKnownOrFields(message protoreflect.MessageDesc
 			r.text = appendDecimal(r.text, unscaled, int(scale))
 			return nil
 		}
-	case formWrapper:
-		return r.renderField(declared.Get(0), fields.occurrencesOf(declared.Get(0)))
-	case formValue:
-		return r.renderOneofMember(declared, fields)
+	case formWrapper, formValue:
+		if field := findOnlyField(message, fields); field != nil {
+			return r.renderField(field, fields.effectiveOccurrencesOf(field))
+		}
+		r.write("null")
+		return nil
 	}
 	return r.renderFields(message, fields)
 }
 
-func (r *protoRenderer) renderOneofMember(declared protoreflect.FieldDescriptors, fields wireFields) error {
+// findOnlyField returns the field that stands for a wrapper or a Value. It is nil for a Value in which none is set.
+func findOnlyField(message protoreflect.MessageDescriptor, fields wireFields) protoreflect.FieldDescriptor {
+	declared := message.Fields()
 	for i := range declared.Len() {
-		field := declared.Get(i)
-		if occurrences := fields.effectiveOccurrencesOf(field); len(occurrences) > 0 {
-			return r.renderField(field, occurrences)
+		if field := declared.Get(i); declared.Len() == 1 || len(fields.effectiveOccurrencesOf(field)) > 0 {
+			return field
 		}
 	}
-
-	r.write("null")
 	return nil
 }
 
-// expandShortForm turns the edited short form of a message into an object with its fields. shownFields is that object
-// for the original message.
-func expandShortForm(message protoreflect.MessageDescriptor, shownFields, edited *node) (*node, error) {
+// editOnlyField edits a message that is shown as one of its fields.
+func (e *messageEditor) editOnlyField(shown, edited *node) ([]byte, error) {
+	objectWith := func(field protoreflect.FieldDescriptor, value *node) *node {
+		member := *value
+		member.name = string(field.Name())
+		members := map[string]*node{member.name: &member}
+		return &node{kind: jsontext.KindBeginObject, children: []*node{&member}, members: members}
+	}
+
+	var shownFields *node
+	if field := findOnlyField(e.message, e.fields); field != nil && len(e.original) > 0 {
+		shownFields = objectWith(field, shown)
+	}
+
+	editedField := e.message.Fields().Get(0)
+	if shortFormOf(e.message) == formValue {
+		editedField = e.message.Fields().Get(valueFieldIndexes[edited.kind])
+	}
+
+	e.hidesNames = true
+	return e.editFields(shownFields, objectWith(editedField, edited))
+}
+
+// editFormatted edits a message that is shown as a string.
+func (e *messageEditor) editFormatted(edited *node) ([]byte, error) {
+	r := protoRenderer{output: output{maxSize: MaxDecodedBytes}}
+	if err := r.renderFields(e.message, e.fields); err != nil {
+		return nil, err
+	}
+	shownFields, err := parseTree(r.text)
+	if err != nil {
+		return nil, err
+	}
+
+	editedFields, err := expandFormatted(e.message, shownFields, edited)
+	if err != nil {
+		return nil, err
+	}
+	return e.editFields(shownFields, editedFields)
+}
+
+// expandFormatted turns the edited string for a message into an object with its fields. shownFields is that object for
+// the original message.
+func expandFormatted(message protoreflect.MessageDescriptor, shownFields, edited *node) (*node, error) {
 	switch form := shortFormOf(message); {
-	case form == formWrapper:
-		return objectWithFields(message, map[int]string{0: string(edited.raw())})
-	case form == formValue:
-		return objectWithFields(message, map[int]string{valueFieldIndexes[edited.kind]: string(edited.raw())})
 	case edited.kind == jsontext.KindBeginObject:
 		return edited, nil
 	case form == formTimestamp:
@@ -140,13 +185,13 @@ func expandShortForm(message protoreflect.MessageDescriptor, shownFields, edited
 		if err != nil {
 			return nil, err
 		}
-		return objectWithFields(message, map[int]string{0: fmt.Sprint(moment.Unix()), 1: fmt.Sprint(moment.Nanosecond())})
+		return objectWithFields(message, moment.Unix(), moment.Nanosecond())
 	case form == formDuration:
 		var duration durationpb.Duration
 		if err := protojson.Unmarshal(edited.raw(), &duration); err != nil {
 			return nil, errors.New(`must be a duration in seconds, such as "1.5s"`)
 		}
-		return objectWithFields(message, map[int]string{0: fmt.Sprint(duration.Seconds), 1: fmt.Sprint(duration.Nanos)})
+		return objectWithFields(message, duration.Seconds, duration.Nanos)
 	default:
 		return expandDecimal(message, shownFields, edited)
 	}
@@ -175,14 +220,14 @@ func expandDecimal(message protoreflect.MessageDescriptor, shownFields, edited *
 	}
 
 	value := appendBase64(nil, toTwosComplement(unscaled, 0))
-	return objectWithFields(message, map[int]string{0: string(value), 1: fmt.Sprint(precision), 2: fmt.Sprint(scale)})
+	return objectWithFields(message, string(value), precision, scale)
 }
 
-// objectWithFields takes the JSON of fields by their indexes.
-func objectWithFields(message protoreflect.MessageDescriptor, values map[int]string) (*node, error) {
+// objectWithFields takes a number, or a string with JSON, for each field.
+func objectWithFields(message protoreflect.MessageDescriptor, values ...any) (*node, error) {
 	var members []string
 	for index, value := range values {
-		members = append(members, memberPrefix(string(message.Fields().Get(index).Name()))+value)
+		members = append(members, memberPrefix(string(message.Fields().Get(index).Name()))+fmt.Sprint(value))
 	}
 	return parseTree([]byte("{" + strings.Join(members, ",") + "}"))
 }

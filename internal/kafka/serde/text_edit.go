@@ -9,6 +9,10 @@ import (
 )
 
 func editText(original, edited []byte) ([]byte, error) {
+	if len(edited) > MaxEditedBytes {
+		return nil, errEditedTooLarge
+	}
+
 	body := trimBOM(original)
 	mark := original[:len(original)-len(body)]
 	if bytes.Equal(edited, body) {
@@ -17,8 +21,6 @@ func editText(original, edited []byte) ([]byte, error) {
 
 	edited = restoreLineEnds(body, edited)
 	switch {
-	case len(edited) > MaxEditedBytes:
-		return nil, errEditedTooLarge
 	case len(edited) == 0 && len(body) > 0:
 		return nil, errors.New("the edited value is empty")
 	case isCutForm(body, edited):
