@@ -175,7 +175,7 @@ rejudge: ## tool: judge the runs again that a failed simulation has saved; SAVED
 	go test -vet=off -count 1 ./cmd/ackproxy/internal/simulation -run TestSavedRuns -saved '$(abspath $(SAVED))/*'
 
 ##@ Benchmarks
-.PHONY: bench dlq-defaults redrive-scale dlq-scale retry-scale bench-fleet bench-auditor
+.PHONY: bench dlq-defaults redrive-scale dlq-scale dlq-ui-scale retry-scale bench-fleet bench-auditor
 
 bench: ## measurement: compare ackproxy with other proxies (15 minutes); BENCH has other arguments for go run ./bench
 	-go run ./bench install
@@ -192,6 +192,9 @@ retry-scale: ## measurement: measure how late rounds arrive, 100,000 that are du
 
 dlq-scale: ## measurement: measure the dlq commands with 100,000 and 1,000,000 dead letters, of which 100 are open, beside a bare reader (10 minutes, 3 GB)
 	go test -timeout 60m -run '^$$' -bench Commands -benchtime 1x ./e2e/dlqscale
+
+dlq-ui-scale: ## measurement: measure the screens, the search and the memory of dlq ui with up to 1,000,000 dead letters, beside a bare reader (15 minutes, 3 GB)
+	go test -timeout 60m -run '^$$' -bench Page -benchtime 1x ./e2e/dlqscale
 
 bench-fleet: ## measurement: measure journal, Kafka sink, fleet page and explain --from, with 10 million lines (10 minutes, 1 GB)
 	go test -v -timeout 60m -run '^$$' -bench Fleet -benchtime 1x ./e2e

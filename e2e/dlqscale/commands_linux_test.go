@@ -40,7 +40,7 @@ func BenchmarkCommands(b *testing.B) {
 			}
 			defer cluster.Close()
 
-			writeDeadLetters(b, cluster, letters)
+			writeDeadLetters(b, cluster, letters, randomValue)
 			replayAllButOpen(b, program, cluster, letters)
 			measureCommands(b, program, cluster)
 		})

@@ -27,7 +27,7 @@ const (
 
 // writeDeadLetters spreads those that stay open over the whole topic. As in a real queue, most records between two
 // failures have not failed, and the messages have numbers.
-func writeDeadLetters(b *testing.B, cluster *kafka.Cluster, count int) {
+func writeDeadLetters(b *testing.B, cluster *kafka.Cluster, count int, newValue func(number int) []byte) {
 	source, err := cluster.Admin().CreateTopic(b.Context(), partitions, 1, nil, sourceTopic)
 	if err == nil {
 		_, err = cluster.CreateTopic(b.Context(), dlqTopic, partitions)
@@ -57,9 +57,8 @@ func writeDeadLetters(b *testing.B, cluster *kafka.Cluster, count int) {
 		}
 
 		record := &kgo.Record{
-			Topic: dlqTopic, Partition: l.Partition, Key: fmt.Append(nil, "order-", i), Value: make([]byte, valueBytes),
+			Topic: dlqTopic, Partition: l.Partition, Key: fmt.Append(nil, "order-", i), Value: newValue(i),
 		}
-		rand.Read(record.Value)
 		for _, h := range l.Headers(letter.KIP1191) {
 			record.Headers = append(record.Headers, kgo.RecordHeader(h))
 		}
@@ -71,6 +70,12 @@ func writeDeadLetters(b *testing.B, cluster *kafka.Cluster, count int) {
 			batch = nil
 		}
 	}
+}
+
+func randomValue(int) []byte {
+	value := make([]byte, valueBytes)
+	rand.Read(value)
+	return value
 }
 
 // replayAllButOpen uses the command, so that the history is a real one.

@@ -155,22 +155,28 @@ func (x *LetterIndex) Describe(ctx context.Context, view *LetterView, place lett
 		return LetterDetail{}, ErrLetterGone
 	}
 
+	own := view.letters.at(listed.number)
+	siblings := view.findNumbers(func(entry *indexEntry) bool {
+		return entry.offset == own.offset && entry.siblingHash() == own.siblingHash()
+	})
 	if err := x.takeTurn(ctx); err != nil {
 		return LetterDetail{}, err
 	}
 	var copies []Copy
+	view.learnLastFailures(&x.inspector.catalog, siblings)
 	dead := x.inspector.catalog.parseDeadLetter(detail.Payload.record, "")
 	if dead != nil {
 		detail.Letter = x.inspector.describe(detail.Payload.record, dead)
 		copies = x.inspector.findCopies(dead)
 	}
+	x.inspector.catalog.limits.lastFailures = nil
 	x.endTurn()
 	if dead == nil { // an unclean leader election has put another record there
 		return LetterDetail{}, ErrLetterGone
 	}
 
 	detail.UnconfirmedCause = unconfirmedCauses[detail.urgency()]
-	detail.JobRounds = view.findRounds(view.letters.at(listed.number).job)
+	detail.JobRounds = view.findRounds(own.job)
 	for _, c := range copies {
 		detail.Outcomes = append(detail.Outcomes, CopyOutcome{Copy: c, FailedAgain: view.findLetterOfCopy(c, dead)})
 	}
@@ -183,8 +189,8 @@ var unconfirmedCauses = map[urgency]string{
 	urgencyNoHistory:    causeNoHistory,
 }
 
-// findAll returns the newest few of the dead letters that meet a condition, the oldest first.
-func (v *LetterView) findAll(matches func(*indexEntry) bool) (found []ListedLetter) {
+// findNumbers returns the newest few of the dead letters that meet a condition, the oldest first.
+func (v *LetterView) findNumbers(matches func(*indexEntry) bool) []sortedLetter {
 	const maxFound = 100
 	var sorted []sortedLetter
 	for _, numbers := range v.numbers {
@@ -196,7 +202,11 @@ func (v *LetterView) findAll(matches func(*indexEntry) bool) (found []ListedLett
 	}
 
 	sortLetters(sorted)
-	for _, l := range sorted[max(0, len(sorted)-maxFound):] {
+	return sorted[max(0, len(sorted)-maxFound):]
+}
+
+func (v *LetterView) findAll(matches func(*indexEntry) bool) (found []ListedLetter) {
+	for _, l := range v.findNumbers(matches) {
 		found = append(found, v.describe(l.number))
 	}
 	return found

@@ -5,8 +5,11 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
+	"iter"
 	"slices"
 	"time"
+
+	"github.com/ackproxy/ackproxy/policy"
 )
 
 // This file judges the dead letters of a LetterIndex, and counts each record once, as a Summary does.
@@ -37,6 +40,8 @@ type viewBuilder struct {
 	*LetterView
 	index *LetterIndex
 	dueMs map[uint32]int64 // of the dead letters that have a round, and are not closed
+	// roundLetters has, by the index of a chosen dead letter, the one of its record that names the job.
+	roundLetters map[uint32]uint32
 }
 
 func (x *LetterIndex) buildView(now time.Time) LetterView {
@@ -48,13 +53,13 @@ func (x *LetterIndex) buildView(now time.Time) LetterView {
 		places:     slices.Clone(x.follower.places),
 		urgencies:  make([]urgency8, x.letters.count),
 	}
-	b := viewBuilder{LetterView: &view, index: x, dueMs: map[uint32]int64{}}
+	b := viewBuilder{LetterView: &view, index: x, dueMs: map[uint32]int64{}, roundLetters: map[uint32]uint32{}}
 
-	all := b.judgeAll()
-
-	// The rest needs no catalog, and only this goroutine changes the other fields.
+	// Only the judging needs the catalog, and only this goroutine changes the other fields.
 	x.endTurn()
 	defer x.awaitTurn()
+	all := b.sortByRecord()
+	b.judgeAll(all)
 
 	listed := b.dropEarlierRounds(b.chooseOneLetterPerRecord(all))
 	for i := range listed {
@@ -70,35 +75,78 @@ func (x *LetterIndex) buildView(now time.Time) LetterView {
 	return view
 }
 
-// judgeAll returns the dead letters with their siblingHash.
-func (b *viewBuilder) judgeAll() []sortedLetter {
+// sortByRecord returns all dead letters, with their siblingHash as the key.
+func (b *viewBuilder) sortByRecord() []sortedLetter {
 	count := 0
 	for _, numbers := range b.numbers {
 		count += len(numbers)
 	}
 
-	c := &b.index.inspector.catalog
 	all := make([]sortedLetter, 0, count)
 	for _, numbers := range b.numbers {
 		for _, number := range numbers {
-			entry := b.letters.at(number)
-			dead := c.judge(entry.failure)
-			b.urgencies[number] = urgency8(c.urgencyOf(&dead))
-			if dead.isClosed() && entry.isInScheduledTopic {
-				c.schedule.forget(&dead)
-			} else if !dead.isClosed() && dead.round != (round{}) {
-				b.dueMs[number] = dead.round.dueMs
-			}
+			all = append(all, sortedLetter{key: int64(b.letters.at(number).siblingHash()), number: number})
+		}
+	}
+	sortLetters(all)
+	return all
+}
 
-			all = append(all, sortedLetter{key: int64(dead.siblingHash()), number: number})
-			if len(all)%chunkLetters == 0 {
-				b.index.endTurn() // waiting requests go first
-				b.index.awaitTurn()
+// eachSiblings yields the dead letters that have one key.
+func eachSiblings(all []sortedLetter) iter.Seq[[]sortedLetter] {
+	return func(yield func([]sortedLetter) bool) {
+		for first, end := 0, 0; first < len(all); first = end {
+			for end < len(all) && all[end].key == all[first].key {
+				end++
+			}
+			if !yield(all[first:end]) {
+				return
 			}
 		}
 	}
+}
 
-	return all
+func (b *viewBuilder) judgeAll(all []sortedLetter) {
+	b.index.awaitTurn()
+	defer b.index.endTurn()
+
+	c := &b.index.inspector.catalog
+	judged := 0
+	for siblings := range eachSiblings(all) {
+		b.learnLastFailures(c, siblings)
+		for _, l := range siblings {
+			entry := b.letters.at(l.number)
+			dead := c.judge(entry.failure)
+			b.urgencies[l.number] = urgency8(c.urgencyOf(&dead))
+			if dead.isClosed() && entry.isInScheduledTopic {
+				c.schedule.forget(&dead)
+			} else if !dead.isClosed() && dead.round != (round{}) {
+				b.dueMs[l.number] = dead.round.dueMs
+			}
+		}
+		c.limits.lastFailures = nil
+
+		judged++
+		if judged%chunkLetters == 0 { // waiting requests go first
+			b.index.endTurn()
+			b.index.awaitTurn()
+		}
+	}
+}
+
+// learnLastFailures tells the catalog the deliveries of one record, since those of all would take much memory. The
+// caller must set deliveryLimits.lastFailures to nil again.
+func (v *LetterView) learnLastFailures(c *catalog, siblings []sortedLetter) {
+	if len(siblings) < 2 {
+		return
+	}
+
+	c.limits.lastFailures = map[uint64]failedDelivery{}
+	for _, l := range siblings {
+		if dead := c.judge(v.letters.at(l.number).failure); dead.DeliveryCount >= policy.MinDeliveryLimit && !dead.isClosed() {
+			c.limits.addFailure(&dead)
+		}
+	}
 }
 
 // urgencyOf is Letter.urgency for a dead letter that is judged, but not described.
@@ -114,21 +162,17 @@ func (c *catalog) urgencyOf(dead *deadLetter) urgency {
 
 // chooseOneLetterPerRecord reuses the memory of its argument.
 func (b *viewBuilder) chooseOneLetterPerRecord(all []sortedLetter) []sortedLetter {
-	sortLetters(all)
 	chosen := all[:0]
 	records := newRecordIndex()
-	for first, end := 0, 0; first < len(all); first = end {
-		for end < len(all) && all[end].key == all[first].key {
-			end++
-		}
-		if end == first+1 {
-			chosen = append(chosen, all[first])
+	for siblings := range eachSiblings(all) {
+		if len(siblings) == 1 {
+			chosen = append(chosen, siblings[0])
 			continue
 		}
 
 		// One position can have several records: see recordIndex.
 		clear(records.states)
-		for _, l := range all[first:end] {
+		for _, l := range siblings {
 			source := b.letters.at(l.number).sourceEntry()
 			source.Target = ""
 			key, state, found := records.lookupState(&source)
@@ -139,6 +183,9 @@ func (b *viewBuilder) chooseOneLetterPerRecord(all []sortedLetter) []sortedLette
 				chosen[state.value] = l
 			}
 			records.states[key] = state
+			if b.letters.at(l.number).job != 0 {
+				b.roundLetters[state.value] = l.number
+			}
 		}
 		if len(records.states) > chunkLetters { // clear would stay slow
 			records = newRecordIndex()
@@ -175,10 +222,17 @@ func (b *viewBuilder) dropEarlierRounds(letters []sortedLetter) []sortedLetter {
 		return letters
 	}
 
-	return slices.DeleteFunc(letters, func(l sortedLetter) bool {
+	kept := letters[:0]
+	for i, l := range letters {
 		entry := b.letters.at(l.number)
-		return b.urgencyAt(l.number) == urgencyReplayed && entry.rounds < lastRounds[entry.job]
-	})
+		if sibling, hasSibling := b.roundLetters[uint32(i)]; hasSibling {
+			entry = b.letters.at(sibling)
+		}
+		if b.urgencyAt(l.number) != urgencyReplayed || entry.rounds >= lastRounds[entry.job] {
+			kept = append(kept, l)
+		}
+	}
+	return kept
 }
 
 func (b *viewBuilder) countCauses(now time.Time) {

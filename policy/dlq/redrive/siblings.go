@@ -12,11 +12,20 @@ import (
 
 // siblingHash is equal for the dead letters of one record in one group, whichever tool wrote them.
 func (dead *deadLetter) siblingHash() uint64 {
+	return hashSiblings(dead.Group, dead.source.Topic, dead.source.Partition, dead.source.Offset)
+}
+
+func (f *failure) siblingHash() uint64 {
+	origin := f.origin.Value()
+	return hashSiblings(origin.group, origin.topic, origin.partition, f.offset)
+}
+
+func hashSiblings(group, topic string, partition int32, offset int64) uint64 {
 	return maphash.Comparable(idSeed, struct {
 		group, topic string
 		partition    int32
 		offset       int64
-	}{dead.Group, dead.source.Topic, dead.source.Partition, dead.source.Offset})
+	}{group, topic, partition, offset})
 }
 
 // describesFailure reports whether a condition is about what only ackproxy's dead letter may say.
