@@ -30,6 +30,7 @@ import (
 var answersNo = map[string]*regexp.Regexp{
 	"plugins serve":       regexp.MustCompile("This binary is a plugin"),
 	"ackproxy explain":    regexp.MustCompile(`nothing is known|no match among|the log has no delivery`),
+	"--value-only":        regexp.MustCompile(`No matching dead letters`),
 	"--configmap":         regexp.MustCompile(`"kubectl": executable file not found`),
 	"ackproxy acls":       regexp.MustCompile(`do not report permissions`), // unlike Kafka, for absent topics
 	"ackproxy chaos test": regexp.MustCompile(`consumer`),

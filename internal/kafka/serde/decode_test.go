@@ -265,7 +265,8 @@ func TestLimits(t *testing.T) {
 		wantError(t, name, s.decoder.Decode(t.Context(), c.data).Err, c.want)
 	}
 
-	for want, data := range map[string][]byte{"shown cut": slices.Concat([]byte(`"`), huge, []byte(`"`)), "levels": deepJSON} {
+	hugeJSON := slices.Concat([]byte(`"`), huge, []byte(`"`))
+	for want, data := range map[string][]byte{"shown cut": hugeJSON, "levels": deepJSON} {
 		if text, err := s.decoder.SearchText(t.Context(), data); len(text) != len(data) {
 			t.Errorf("a search gets %d of %d bytes, %v; want all", len(text), len(data), err)
 		}

@@ -202,9 +202,10 @@ func TestEditRefusesCutText(t *testing.T) {
 	}
 
 	var decoder *serde.Decoder
+	const remark = " (16,390 more bytes: use -o json)"
 	corrected := "W" + original[1:]
 	printed := corrected[:serde.MaxPrintedBytes]
-	for _, cut := range []string{printed, printed + "\n", printed + " (16,390 more bytes: use -o json)", original[:80] + "…"} {
+	for _, cut := range []string{printed, printed + "\n", printed + remark, original[:80] + "…"} {
 		_, err := decoder.Edit(t.Context(), []byte(original), []byte(cut))
 		wantError(t, "a text that ends with "+cut[len(cut)-20:], err, "shown cut")
 	}

@@ -101,7 +101,11 @@ func newRegistryClient(registry Registry) (*registryClient, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &registryClient{client: client, hosts: strings.Join(hosts, ", "), unauthorizedHint: registry.UnauthorizedHint}, nil
+	return &registryClient{
+		client:           client,
+		hosts:            strings.Join(hosts, ", "),
+		unauthorizedHint: registry.UnauthorizedHint,
+	}, nil
 }
 
 // limitedTransport limits the size of responses, which the client reads into memory.

@@ -54,10 +54,6 @@ func (n *node) items() []*node {
 	return n.children
 }
 
-func (n *node) isNullOrMissing() bool {
-	return n == nil || n.kind == jsontext.KindNull
-}
-
 // parseTree parses one JSON value. It refuses repeated names.
 func parseTree(text []byte) (*node, error) {
 	if isTooDeep(text) {

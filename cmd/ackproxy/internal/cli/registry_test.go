@@ -55,9 +55,10 @@ func TestRegistryCredentials(t *testing.T) {
 	urlWithUser := strings.Replace(own.URL, "//", "//ann:a%3Ab@", 1)
 	const userInfo = "basic.auth.user.info=ann:a:b\n"
 	for name, c := range map[string]struct{ flag, properties, want string }{
-		"none":         {properties: urlLine, want: "none"},
-		"user info":    {properties: urlLine + userInfo, want: basic},
-		"with prefix":  {properties: urlLine + "basic.auth.credentials.source=USER_INFO\nschema.registry." + userInfo, want: basic},
+		"none":      {properties: urlLine, want: "none"},
+		"user info": {properties: urlLine + userInfo, want: basic},
+		"with prefix": {want: basic,
+			properties: urlLine + "basic.auth.credentials.source=USER_INFO\nschema.registry." + userInfo},
 		"in the URL":   {properties: "schema.registry.url=" + urlWithUser, want: basic},
 		"other source": {properties: urlLine + userInfo + "basic.auth.credentials.source=URL", want: "none"},
 		"SASL": {want: basic, properties: urlLine + "basic.auth.credentials.source=SASL_INHERIT\nsasl.mechanism=PLAIN\n" +
@@ -70,7 +71,8 @@ func TestRegistryCredentials(t *testing.T) {
 		"flag with another server":        {flag: other.URL, properties: urlLine + userInfo, want: "none"},
 		"flag with both servers":          {flag: other.URL + "," + own.URL, properties: urlLine + userInfo, want: "none"},
 		"flag, and a file without URL":    {flag: other.URL, properties: userInfo, want: "none"},
-		"flag, and a broken file":         {flag: other.URL, properties: "schema.registry.url=?\nbasic.auth.user.info=x", want: "none"},
+		"flag, and a broken file": {flag: other.URL, properties: "schema.registry.url=?\nbasic.auth.user.info=x",
+			want: "none"},
 	} {
 		if got := decodeWith(t, c.flag, c.properties); string(got.Text) != `"`+c.want+`"` {
 			t.Errorf("%s: the registry got the credentials %s (%v); want %s", name, got.Text, got.Err, c.want)

@@ -20,7 +20,8 @@ import (
 	"github.com/ackproxy/ackproxy/policy/dlq/redrive"
 )
 
-const shownOrderSchema = `{"type":"record","name":"Order","fields":[{"name":"id","type":"long"},{"name":"to","type":"string"}]}`
+const shownOrderSchema = `{"type":"record","name":"Order","fields":[
+	{"name":"id","type":"long"},{"name":"to","type":"string"}]}`
 
 var shownOrder = map[string]any{"id": int64(9007199254740993), "to": "Müller <b>\u202e\u009b"}
 
@@ -62,7 +63,8 @@ func TestShowDecodesKeysAndValues(t *testing.T) {
 		policy.Record{Value: []byte(`{"a":1,"a":2}`)})
 	withRegistry := at + " --schema-registry " + registry.URL()
 
-	wantOutput(t, "", "show"+withRegistry, 0, `key      (Avro, schema 1) "k"`, "value    (Avro, schema 2) "+shownOrderJSON+"\n",
+	wantOutput(t, "", "show"+withRegistry, 0,
+		`key      (Avro, schema 1) "k"`, "value    (Avro, schema 2) "+shownOrderJSON+"\n",
 		`value    {"to":"Müller"}`, "(schema 99, not decoded: ", "does not have the schema) (hex) 000000006301\n")
 	wantOutput(t, "", "show"+at, 0, "(schema 2, not decoded: no schema registry is configured (add --schema-registry URL",
 		fmt.Sprintf("(hex) %x\n", value))
@@ -88,7 +90,8 @@ func TestRegistryOfThePropertiesFile(t *testing.T) {
 	wantOutput(t, "", "show"+broken, 0, "not decoded: ", ":3:1: basic.auth.user.info")
 	wantOutput(t, "", "redrive --topic dlq.orders --dry-run"+broken, 0, "Would replay 1 ")
 
-	withPassword := " --bootstrap " + broker + " --schema-registry " + strings.Replace(registry.URL(), "//", "//user:hunter2@", 1)
+	withPassword := " --bootstrap " + broker + " --schema-registry " +
+		strings.Replace(registry.URL(), "//", "//user:hunter2@", 1)
 	for _, result := range []clitest.Result{
 		wantOutput(t, "", "show"+broken, 0),
 		wantOutput(t, "", "show"+withPassword, 0, shownOrderJSON),
@@ -111,9 +114,11 @@ func TestShowValueOnly(t *testing.T) {
 	at := " --topic dlq.orders --schema-registry " + registry.URL() + " --bootstrap " + brokerWithPayloads(t, records...)
 	decoder := serde.NewDecoder(serde.Registry{URLs: []string{registry.URL()}})
 
-	for i, want := range []string{"{\n  \"id\": 9007199254740993,\n  \"to\": \"Müller <b>\\u202e\\u009b\"\n}\n", long + "\n"} {
+	for i, want := range []string{"{\n  \"id\": 9007199254740993,\n  \"to\": \"Müller <b>\\u202e\\u009b\"\n}\n",
+		long + "\n"} {
 		result := wantOutput(t, "", fmt.Sprint("show --value-only --filter offset=", i, at), 0, want)
-		if edited, err := decoder.Edit(t.Context(), records[i].Value, []byte(result.Out)); !bytes.Equal(edited, records[i].Value) {
+		edited, err := decoder.Edit(t.Context(), records[i].Value, []byte(result.Out))
+		if !bytes.Equal(edited, records[i].Value) {
 			t.Errorf("the output for offset %d is encoded as %.99x, %v; want the original", i, edited, err)
 		}
 	}
