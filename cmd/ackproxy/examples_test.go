@@ -31,6 +31,7 @@ var answersNo = map[string]*regexp.Regexp{
 	"plugins serve":       regexp.MustCompile("This binary is a plugin"),
 	"ackproxy explain":    regexp.MustCompile(`nothing is known|no match among|the log has no delivery`),
 	"--value-only":        regexp.MustCompile(`No matching dead letters`),
+	"--value-file":        regexp.MustCompile(`no selected dead letter is open`),
 	"--configmap":         regexp.MustCompile(`"kubectl": executable file not found`),
 	"ackproxy acls":       regexp.MustCompile(`do not report permissions`), // unlike Kafka, for absent topics
 	"ackproxy chaos test": regexp.MustCompile(`consumer`),
@@ -76,6 +77,8 @@ func newExampleWorld(t *testing.T) *exampleWorld {
 		"scheduler.properties": "bootstrap.servers=" + w.broker,
 		"sidecar.yaml":         upstream + "policies: [{name: dlq, builtin: dlq, config: {retry: {to: source, scheduler: false}}}]",
 		"lost.jsonl":           "", // the cluster has no records
+		"value.json":           "{}",
+		"page-secret.txt":      "0123456789abcdef",
 		"reader.yaml":          upstream,
 		"mine.yaml":            "rules: [{name: a, match: {group: orders}, do: {error: INVALID_RECORD_STATE}}]",
 		"deployment.yaml":      "kind: Pod\nspec: {containers: [{name: a, env: [{name: KAFKA_BOOTSTRAP_SERVERS, value: a:1}]}]}",
@@ -148,6 +151,12 @@ func (w *exampleWorld) run(t *testing.T, example string) (status int, output str
 
 	c, _, _ := newRootCmd().Find(args)
 	ready := map[string]string{"run": "listening", "live": "127.0.0.1", "demo": " ", "tail": "start"}[args[0]]
+	if strings.Contains(example, "dlq ui") {
+		ready = "/#secret="
+		if strings.Contains(example, "--secret-file") {
+			ready = "Serving"
+		}
+	}
 	switch {
 	case strings.HasPrefix(example, "tcpdump"):
 		stdin = "\xd4\xc3\xb2\xa1\x02\x00\x04\x00" + strings.Repeat("\x00", 8) + "\xff\xff\x00\x00\x01\x00\x00\x00"

@@ -114,6 +114,36 @@ func TestIndexCountsAsInspectDoes(t *testing.T) {
 	}
 }
 
+func TestSelectionReplaysWhatAFilterWould(t *testing.T) {
+	t.Parallel()
+	for seed := range uint64(testenv.Rounds(10, 3)) {
+		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
+			inVirtualTime(t, func(r *virtualRig) {
+				random := rand.New(rand.NewPCG(seed, 2))
+				for range 40 {
+					r.applyRandomEvent(random)
+				}
+
+				view := r.refresh(r.newIndex())
+				for _, l := range view.List(LetterQuery{}, 0, 100).Letters {
+					selection, err := view.SelectPlaces([]letter.Place{l.Place})
+					r.check(err)
+					got, err := selection.Replay(r.t.Context(), Options{Client: r.opts, DryRun: true}, nil)
+					r.check(err)
+
+					_, filters := selection.split(nil)
+					o := Options{Client: r.opts, Topic: "dlq.orders", Filter: filters[selectionPart{dlqTopic: "dlq.orders"}], DryRun: true}
+					want, err := Run(r.t.Context(), o)
+					r.check(err)
+					if own := got.Results[0]; own.Redriven != want.Redriven || own.Skipped != want.Skipped {
+						r.t.Errorf("%v: got %+v, want %+v", l.Place, own, want)
+					}
+				}
+			})
+		})
+	}
+}
+
 func TestIndexForgetsDeletedLetters(t *testing.T) {
 	inVirtualTime(t, func(r *virtualRig) {
 		r.putLetters(0, chunkLetters+10, 3)

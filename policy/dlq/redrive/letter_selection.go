@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/ackproxy/ackproxy/policy/dlq/internal/history"
 	"github.com/ackproxy/ackproxy/policy/dlq/letter"
 )
 
@@ -78,6 +79,21 @@ func (f *failure) identity() uint64 {
 		offset, failedAtMs int64
 		checksum           uint32
 	}{origin, f.offset, f.failedAtMs, f.checksum})
+}
+
+// recordSet has source records by hashDiscard without a group, sorted. nil stands for all records.
+type recordSet []discardHash
+
+func (s recordSet) mayHave(source *history.Entry) bool {
+	if s == nil {
+		return true
+	}
+	_, found := slices.BinarySearch(s, hashDiscard(source, ""))
+	return found
+}
+
+func (s Selection) recordAt(number uint32) discardHash {
+	return hashDiscard(new(s.view.letters.at(number).sourceEntry()), "")
 }
 
 // selectionPart is what one run covers.
@@ -152,6 +168,11 @@ func (s Selection) Replay(ctx context.Context, o Options, rereadTopics []string)
 		}
 	}
 
+	for _, number := range s.numbers {
+		o.onlyRecords = append(o.onlyRecords, s.recordAt(number))
+	}
+	slices.Sort(o.onlyRecords)
+
 	var replayedBefore int64
 	if progress := o.Progress; progress != nil {
 		o.Progress = func(done, _ int64) { progress(replayedBefore+done, int64(len(s.numbers))) }
@@ -173,7 +194,7 @@ func (s Selection) Replay(ctx context.Context, o Options, rereadTopics []string)
 
 	skips := make([]Skip, len(causes))
 	for _, number := range s.numbers {
-		cause, isKnown := causeByRecord[hashDiscard(new(s.view.letters.at(number).sourceEntry()), "")]
+		cause, isKnown := causeByRecord[s.recordAt(number)]
 		if !isKnown {
 			outcome.Left++
 			continue

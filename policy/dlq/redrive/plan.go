@@ -73,6 +73,7 @@ func (r *redriver) loadCatalog(ctx context.Context, deadLetters partitionSpans) 
 	r.catalog = r.topics
 	r.topics = nil
 	r.catalog.findRoute = r.FindRoute
+	r.catalog.onlyRecords = r.onlyRecords
 	if err := r.openHistory(ctx); err != nil {
 		return err
 	}

@@ -31,11 +31,12 @@ type indexedLetter struct {
 func (r *redriver) indexDeadLetters(ctx context.Context, spans partitionSpans) error {
 	onLetter, onState := r.Filter.splitByState()
 	r.letters = nil
+	r.wanted = partitionSpans{}
 	r.closed.notes = nil
 	r.closed.lastEpochs = map[int32]int32{}
 	read := spans.clone()
 	err := read.forEachRemainingRecord(ctx, r.client, func(rec *kgo.Record) error {
-		return r.indexRecord(rec, onLetter)
+		return r.indexRecord(rec, onLetter, spans)
 	}, r.Scanning)
 	if err != nil {
 		return err
@@ -56,13 +57,21 @@ func (r *redriver) indexDeadLetters(ctx context.Context, spans partitionSpans) e
 	return nil
 }
 
-func (r *redriver) indexRecord(rec *kgo.Record, onLetter Filter) error {
+func (r *redriver) indexRecord(rec *kgo.Record, onLetter Filter, spans partitionSpans) error {
 	if rec.Topic == r.Topic {
 		r.closed.lastEpochs[rec.Partition] = rec.LeaderEpoch
 	}
 	dead := r.catalog.parseDeadLetter(rec, r.To)
 	if dead == nil {
 		return nil
+	}
+
+	if !r.onlyRecords.mayHave(&dead.source) {
+		r.learnFromOtherRecord(dead)
+		return nil
+	}
+	if r.onlyRecords != nil {
+		r.wanted.widenTo(rec, spans)
 	}
 
 	l := indexedLetter{partition: rec.Partition, place: logPlace{offset: rec.Offset, leaderEpoch: rec.LeaderEpoch}}
@@ -96,6 +105,17 @@ func (r *redriver) indexRecord(rec *kgo.Record, onLetter Filter) error {
 		r.letters = append(r.letters, l)
 	}
 	return nil
+}
+
+// learnFromOtherRecord takes only what a dead letter says about its group.
+func (r *redriver) learnFromOtherRecord(dead *deadLetter) {
+	if dead.Version > letter.Version || dead.isNote() {
+		return
+	}
+
+	dead.discarded = true // the catalog remembers no single record that is closed
+	r.catalog.learn(dead)
+	r.failedGroups.assignGroupBit(dead)
 }
 
 func (r *redriver) selectInIndex(ctx context.Context, l *indexedLetter, onState Filter) error {

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"github.com/ackproxy/ackproxy/internal/kafka/kafkaread"
 )
 
@@ -109,6 +111,15 @@ func (p partitionSpans) capEndsAt(earlier partitionSpans) {
 			s.end = min(s.end, earlier[tp].end)
 		}
 	}
+}
+
+// widenTo makes the spans cover a record, which is behind those that they cover. all has its partition.
+func (p partitionSpans) widenTo(record *kgo.Record, all partitionSpans) {
+	at := topicPartition{topic: record.Topic, partition: record.Partition}
+	if p[at] == nil {
+		p[at] = &span{topic: all[at].topic, start: record.Offset, next: record.Offset}
+	}
+	p[at].end = record.Offset + 1
 }
 
 // isFullyRead reports whether everything was read.

@@ -5,10 +5,8 @@ import (
 	"context"
 	"fmt"
 	"net"
-	"os"
 	"os/signal"
 	"regexp"
-	"runtime/debug"
 	"slices"
 
 	"github.com/spf13/cobra"
@@ -20,6 +18,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/kafka/dlqname"
 	"github.com/ackproxy/ackproxy/internal/util/english"
 	"github.com/ackproxy/ackproxy/internal/util/files"
+	"github.com/ackproxy/ackproxy/internal/util/softlimit"
 	"github.com/ackproxy/ackproxy/policy/dlq/redrive"
 )
 
@@ -58,8 +57,8 @@ Exit codes:
   1  the page could not be served
   2  the configuration or the command line is wrong`,
 		Example: `  ackproxy dlq ui
-  ackproxy dlq ui --bootstrap-server kafka:9093 --command-config operator.properties --allow-edit
-  ackproxy dlq ui -c ackproxy.yaml --listen 127.0.0.1:8080 --secret-file /etc/ackproxy/ui-secret`,
+  ackproxy dlq ui --bootstrap-server kafka:9093 --command-config client.properties --allow-edit
+  ackproxy dlq ui -c ackproxy.yaml --secret-file page-secret.txt`,
 		Args: cobra.NoArgs,
 	}
 
@@ -100,9 +99,9 @@ func (u *uiCommand) run() error {
 	}
 	u.printAddress(listener.Addr())
 
-	if os.Getenv("GOGC") == "" { // most memory is an index that lasts, so a small margin is enough
-		defer debug.SetGCPercent(debug.SetGCPercent(40))
-	}
+	const memoryLimit, sparePercent = 220 << 20, 10 // most memory is an index that lasts
+	defer softlimit.Set(memoryLimit, sparePercent)()
+
 	queue := app.NewLogQueue(u.cmd.ErrOrStderr(), config.Defaults().Log)
 	defer queue.Close()
 	u.page.Log = queue.Logger

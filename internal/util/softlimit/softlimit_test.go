@@ -1,4 +1,4 @@
-package report
+package softlimit
 
 import (
 	"runtime"
@@ -12,7 +12,7 @@ func TestSoftMemoryLimitRisesWithTheLiveHeap(t *testing.T) {
 	const usersLimit, heapSize = 1 << 40, 64 << 20
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(usersLimit))
 
-	restore := limitMemorySoftly(1 << 20)
+	restore := Set(1<<20, 33)
 	live := make([]byte, heapSize)
 	runtime.GC()
 	testkit.Eventually(t, "a limit between the live heap and the user's limit", func() bool {
@@ -30,7 +30,7 @@ func TestSoftMemoryLimitRisesWithTheLiveHeap(t *testing.T) {
 func TestLowerMemoryLimitOfTheUserStays(t *testing.T) {
 	const usersLimit = 1 << 30
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(usersLimit))
-	defer limitMemorySoftly(2 * usersLimit)()
+	defer Set(2*usersLimit, 33)()
 	if got := debug.SetMemoryLimit(-1); got != usersLimit {
 		t.Errorf("the limit is %d, want the user's limit %d", got, usersLimit)
 	}
