@@ -46,7 +46,7 @@ func newCause(c *redrive.Cause) cause {
 		Group:    cutLine(c.Group),
 		Topic:    cutLine(c.Topic),
 		Reason:   describeReason(c.Reason),
-		Template: c.Template,
+		Template: describeMessage(c.Template),
 		Mixed:    c.Mixed,
 		Records:  c.Records,
 		Oldest:   c.Oldest,

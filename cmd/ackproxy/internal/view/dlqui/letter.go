@@ -62,7 +62,7 @@ func (s *Server) showLetter(ctx context.Context, _ string, request letterRequest
 	result := &letterResult{
 		letterRow: newLetterRow(&detail.Listed),
 		StateText: describeState(&detail),
-		Message:   cutText(detail.Message, maxMessageBytes),
+		Message:   cutText(describeMessage(detail.Message), maxMessageBytes),
 		Member:    cutLine(detail.Member),
 		ClientID:  cutLine(detail.ClientID),
 		Principal: cutLine(detail.Principal),

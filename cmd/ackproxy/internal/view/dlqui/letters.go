@@ -143,7 +143,7 @@ func (p *previews) addTo(ctx context.Context, s *Server, view *redrive.LetterVie
 		_ = s.index.ReadPayloads(ctx, view, unread, func(number uint32, payload redrive.Payload) {
 			key, isKeyDecoded := s.previewData(ctx, payload.Key)
 			value, isValueDecoded := s.previewData(ctx, payload.Value)
-			cached := cachedPreview{preview: &preview{Key: key, Value: value, Message: cutLine(payload.Message)}}
+			cached := cachedPreview{preview: &preview{Key: key, Value: value, Message: cutLine(describeMessage(payload.Message))}}
 			if !isKeyDecoded || !isValueDecoded {
 				cached.retryAt = time.Now().Add(retryPause)
 			}

@@ -31,7 +31,7 @@ var skipTexts = map[redrive.SkipCause]string{
 		"Start its workers, or ask your administrator.",
 }
 
-func countJobs[N int | int64](n N) string { return english.Count(n, "job") }
+func countJobs[N int | int64](n N) string { return english.GroupedCount(int64(n), "job") }
 
 func describeRunning(kind string, count int) string {
 	if kind == kindDiscard {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -26,6 +27,20 @@ func describeReason(reason string) string {
 		return text
 	}
 	return cutLine(reason)
+}
+
+// describeMessage puts Kafka's own messages into the words of the reasons. A broker's dead letter has only the message.
+func describeMessage(message string) string {
+	switch message {
+	case letter.MessageRejected:
+		return reasonTexts[letter.ClientReject]
+	case letter.MessageAtLimit:
+		return reasonTexts[letter.ReleaseAtLimit]
+	}
+	if cause, isAtLimit := strings.CutPrefix(message, letter.MessageAtLimit+" "); isAtLimit {
+		return reasonTexts[letter.ReleaseAtLimit] + ". " + cause
+	}
+	return message
 }
 
 var unconfirmedTexts = map[string]string{
