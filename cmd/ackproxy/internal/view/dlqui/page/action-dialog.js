@@ -224,7 +224,7 @@ export class ActionDialog {
       h('div.dialog-title',
         h('h2', { id: 'action-title', tabIndex: -1, autofocus: true }, titleOf(flow)),
         choice && h('p.quiet', choice.subject)),
-      action ? drawReport(action) : !error && progressBar({ done: 0, total: 0 }, 'Check'),
+      action ? drawReport(action, choice?.request.query) : !error && progressBar({ done: 0, total: 0 }, 'Check'),
       isReady && action.kind === 'discard' && drawNoteField(),
       h('div.refusal', { role: 'alert' },
         error && notice('bad', error),

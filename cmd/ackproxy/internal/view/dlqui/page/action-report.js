@@ -3,9 +3,9 @@ import { h, number, plural } from './shared/dom.js';
 import { href } from './address.js';
 import { compareLines } from './diff.js';
 import { forAdministrator, notice, progressBar } from './parts.js';
-import { foreign, moment, revealInLines, sentence } from './text.js';
+import { byUser, moment, revealInLines, sentence } from './text.js';
 
-/** @import { Action, Skip } from './types.js' */
+/** @import { Action, Query, Skip } from './types.js' */
 
 const MAX_UNFOLDED_LINKS = 5;
 const CONTEXT_LINES = 2;
@@ -41,9 +41,12 @@ export function drawProgress({ progress }) {
 
 /**
  * @param {Action} action
+ * @param {Query} [query] that has chosen its dead letters
  * @returns {HTMLElement}
  */
-export function drawReport(action) {
+export function drawReport(action, query) {
+  const hasUnnamedSkips = action.skips?.some(skip => !skip.ids);
+  const wholeList = query && hasUnnamedSkips && href({ cause: query.cause, search: query.search, state: query.state || 'all' });
   return h('div.report', { ariaLive: 'polite' },
     h('p.summary', sentence(action.summary)),
     action.phase === 'checking' && progressBar(action.progress, 'Check'),
@@ -53,8 +56,9 @@ export function drawReport(action) {
     action.edit && drawChanges(action.edit),
     (action.details ?? []).map(text => h('p.detail', sentence(text))),
     (action.skips ?? []).map(skip => drawSkip(skip, action.started_at ? 'Skipped' : 'Skips')),
+    wholeList && h('p', h('a', { href: wholeList }, 'Show the dead letters with their states')),
     action.technical && forAdministrator(action.technical),
-    action.started_at && h('p.started', h('small', 'Started by ', foreign(action.user), `, ${moment(action.started_at)}`)));
+    action.started_at && h('p.started', h('small', 'Started', byUser(action.user), `, ${moment(action.started_at)}`)));
 }
 
 /**

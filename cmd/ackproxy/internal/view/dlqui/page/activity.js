@@ -4,7 +4,7 @@ import { describePhase, drawProgress, isRunning } from './action-report.js';
 import { currentAddress, href } from './address.js';
 import { ask } from './api.js';
 import { button } from './parts.js';
-import { foreign, sentence } from './text.js';
+import { byUser, sentence } from './text.js';
 
 /** @import { Action, Context } from './types.js' */
 
@@ -70,7 +70,7 @@ function drawAction(action, context, canStop) {
   return h(`div.activity.is-${action.phase}`, { key: action.id },
     h('p',
       h('a', { href: href({ ...currentAddress(), action: action.id }) }, describePhase(action)), ' ',
-      h('span.quiet', sentence(action.summary), ' Started by ', foreign(action.user), '.')),
+      h('span.quiet', sentence(action.summary), action.user && [' Started', ...byUser(action.user), '.'])),
     isRunning(action) && drawProgress(action),
     action.phase === 'running' && canStop && button('Stop', stop),
     !isRunning(action) && button('Dismiss', hide));

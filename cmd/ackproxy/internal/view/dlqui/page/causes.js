@@ -3,8 +3,8 @@ import { h, number, plural } from './shared/dom.js';
 import { href } from './address.js';
 import { ask } from './api.js';
 import { arrivalsChart } from './arrivals.js';
-import { STATE_MEANINGS, STATE_NAMES, button, causeTitle, countIn, countNotClosed, emptyPanel, heading, isInUse, origin } from './parts.js';
-import { age, reveal, span } from './text.js';
+import { STATE_MEANINGS, STATE_NAMES, button, causeSubtitle, causeTitle, countIn, countNotClosed, emptyPanel, heading, isInUse } from './parts.js';
+import { age, span } from './text.js';
 
 /** @import { ActionKind, Answer, Cause, CausesResult, Context } from './types.js' */
 
@@ -111,7 +111,7 @@ function drawTable(causes, states, result, context) {
   const rows = causes.map(cause => h('tr', { key: cause.id },
     h('td.what',
       h('a.row-link', { href: href({ cause: cause.id }), title: causeTitle(cause) }, causeTitle(cause)),
-      h('small', origin(cause), cause.template && cause.reason && ` · ${reveal(cause.reason)}`)),
+      h('small', causeSubtitle(cause))),
     states.map(state => drawCount(cause, state)),
     !isClosedTable && h('td.age', age(cause.oldest, context.status.now)),
     h('td.chart', arrivalsChart(cause.arrivals, period)),

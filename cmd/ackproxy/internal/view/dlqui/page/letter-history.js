@@ -1,7 +1,7 @@
 // What has happened to a job: its failures, who has replayed or discarded it, and what has become of its copy.
 import { h } from './shared/dom.js';
 import { href } from './address.js';
-import { foreign, moment, sentence } from './text.js';
+import { byUser, foreign, moment, sentence } from './text.js';
 
 /** @import { CopyState, LetterEvent, LetterResult, LetterRow } from './types.js' */
 
@@ -49,7 +49,7 @@ function drawFailure(failure, name, shownID) {
  */
 function drawEvent(event) {
   return h('li.step',
-    h('p', h('b', event.edited ? 'Edited and replayed' : EVENT_NAMES[event.kind]), event.user ? [' by ', foreign(event.user)] : null),
+    h('p', h('b', event.edited ? 'Edited and replayed' : EVENT_NAMES[event.kind]), byUser(event.user)),
     drawTime(event.time),
     event.target && h('p.quiet', 'Sent to ', foreign(event.target), event.edited && '. This page shows the original value.'),
     event.note && h('blockquote', foreign(event.note)));

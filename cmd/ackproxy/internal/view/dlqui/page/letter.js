@@ -85,10 +85,11 @@ function drawActions(letter, subject, context) {
  * @returns {HTMLElement}
  */
 function drawReason({ reason, message }) {
+  const text = message || reason || 'The dead letter gives no reason.';
   return h('section.panel', { key: 'reason', id: 'reason' },
     h('h2', 'Why it failed'),
-    message && h('pre.message', { tabIndex: 0 }, revealInLines(message)),
-    h(message ? 'p.quiet' : 'p', reason ? foreign(reason) : !message && 'The dead letter gives no reason.'));
+    h('pre.message', { tabIndex: 0 }, revealInLines(text)),
+    !text.startsWith(reason) && h('p.quiet', foreign(reason)));
 }
 
 /**

@@ -4,7 +4,7 @@ import { STATES, href } from './address.js';
 import { ask } from './api.js';
 import { drawLetterTable } from './letter-table.js';
 import {
-  PRIMARY, STATE_MEANINGS, STATE_NAMES, button, causeTitle, countIn, countNotClosed, emptyPanel, heading, isInUse, notice, origin, progressBar,
+  PRIMARY, STATE_MEANINGS, STATE_NAMES, button, causeSubtitle, causeTitle, countIn, countNotClosed, emptyPanel, heading, isInUse, notice, progressBar,
 } from './parts.js';
 import { reveal } from './text.js';
 
@@ -125,7 +125,7 @@ export class LettersScreen {
       h('nav.crumbs', { ariaLabel: 'Back' }, h('a', { href: '#' }, '← All causes')),
       h('div.title', h('div',
         heading(this.title(result)),
-        cause && h('p.quiet', origin(cause), cause.template && cause.reason && ` · ${reveal(cause.reason)}`))),
+        cause && h('p.quiet', causeSubtitle(cause)))),
       (search?.unchecked ?? []).map(text => notice('warning', text)),
       h('div.above-list', this.#drawTabs(result), this.#drawNews(result, context)),
       list);
@@ -176,7 +176,7 @@ export class LettersScreen {
     const isPartial = Boolean(result.search?.unchecked?.length || status.unlisted?.length);
     const remark = isPartial && 'This page could not look everywhere: see above.';
     if (!result.search) return emptyPanel('No dead letters here', remark);
-    return emptyPanel('Nothing found', remark, 'The search looks at keys, values and headers. Try a shorter text, such as only the number.');
+    return emptyPanel('Nothing found', remark, 'The search looks at keys, values, headers and reasons. Try a shorter text, such as only the number.');
   }
 
   /**

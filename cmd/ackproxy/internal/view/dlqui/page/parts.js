@@ -81,6 +81,16 @@ export function origin({ group, topic }) {
 }
 
 /**
+ * Returns the line below the title of a cause.
+ * @param {Cause} cause
+ * @returns {(string | HTMLElement)[]}
+ */
+export function causeSubtitle(cause) {
+  const isReasonInTitle = !cause.template || cause.template.startsWith(cause.reason);
+  return isReasonInTitle ? origin(cause) : [...origin(cause), ' · ', foreign(cause.reason)];
+}
+
+/**
  * Returns the heading of a screen, which gets the focus after a navigation.
  * @param {string} text
  * @returns {HTMLElement}

@@ -43,6 +43,14 @@ export function foreign(text) {
 }
 
 /**
+ * @param {string} user empty if the name is not known
+ * @returns {(string | HTMLElement)[]}
+ */
+export function byUser(user) {
+  return user ? [' by ', foreign(user)] : [];
+}
+
+/**
  * Returns the nodes of a sentence from the server, with its quoted names set off.
  * @param {string} text
  * @returns {(string | HTMLElement)[]}
