@@ -37,6 +37,7 @@ record by record.
 
 Without --once, the demo has two faults: one member soon fails most of its work, and a consumer crashes
 now and then. It prints the address of its web UI, and the commands that find the faults and end them.
+It also prints a link to the page of "dlq ui", where you can find, edit and replay dead letters.
 Its first job fails all its delivery attempts, is retried by the proxy, and succeeds in that round.
 It runs until Ctrl-C, when it ends any pause, settles the open records and prints a summary. A second
 Ctrl-C ends it at once. With --once, the same --seed gives the same acknowledgements.
@@ -63,7 +64,7 @@ Exit codes:
 	cmd.Flags().BoolVar(&o.TLS, "tls", false, "use TLS between clients, proxy and brokers")
 	cmd.Flags().BoolVar(&open, "open", false, "open the web UI in a browser")
 	cmd.Flags().Var(&o.Ports, "ports",
-		portrange.Usage+" (default: 9464 for the web UI if it is free, and any free ports for brokers and proxies)")
+		portrange.Usage+" (default: 9464 for the web UI if it is free, and any free ports for the rest)")
 	format.Flag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if err := checkFlagsAndSetDefaults(cmd, &o, !o.Once || open); err != nil {
@@ -75,6 +76,13 @@ Exit codes:
 				return cli.Failed(err)
 			}
 			defer p.Close()
+		}
+		if !o.Once {
+			var err error
+			if o.letterPage, err = listenAndAnnounceLetterPage(cmd, &o); err != nil {
+				return cli.Failed(err)
+			}
+			defer o.letterPage.listener.Close()
 		}
 		return runDemo(cmd, format, o)
 	}
@@ -100,6 +108,9 @@ func checkFlagsAndSetDefaults(cmd *cobra.Command, o *Options, withWebUI bool) er
 
 	ports := o.Brokers + o.Proxies*(1+o.Brokers)
 	if withWebUI {
+		ports++
+	}
+	if !o.Once { // for the page for dead letters
 		ports++
 	}
 	if err := o.Ports.Require(ports); err != nil {

@@ -40,7 +40,9 @@ type Options struct {
 	Page    string  // address of the web UI, for the screen; may be empty
 
 	Admin net.Listener    // for the web UI; may be nil
-	Ports portrange.Range // the ports for brokers, proxies and the page
+	Ports portrange.Range // the ports for brokers, proxies and the pages
+
+	letterPage *letterPage // may be nil
 
 	// Between, if set, wraps the writer that compares the audit log with the members. Tests use it to inject mistakes.
 	Between   func(comparison io.Writer) io.Writer
@@ -144,6 +146,9 @@ func (d *demo) start(ctx context.Context, stop <-chan struct{}) error {
 	running, leave := context.WithCancel(ctx)
 	d.leave = leave
 	d.work.Go(func() { d.dlqReader.readUntilOffset(running, math.MaxInt64) })
+	if d.letterPage != nil {
+		d.work.Go(func() { d.serveLetterPage(running, stop) })
+	}
 
 	for i := range d.Members {
 		var b behaviour

@@ -287,7 +287,14 @@ func TestPorts(t *testing.T) {
 	}
 	defer page.Close()
 
-	addresses := []string{page.Addr().String()}
+	cmd := New()
+	cmd.SetErr(io.Discard)
+	if o.letterPage, err = listenAndAnnounceLetterPage(cmd, &o); err != nil {
+		t.Fatal(err)
+	}
+	defer o.letterPage.listener.Close()
+
+	addresses := []string{page.Addr().String(), o.letterPage.listener.Addr().String()}
 	o.onStarted = func(s *environment) {
 		addresses = append(addresses, s.cluster.ListenAddrs()...)
 		for _, a := range s.apps {
@@ -298,7 +305,7 @@ func TestPorts(t *testing.T) {
 	}
 
 	outside := func(address string) bool { return address < "127.0.0.1:22000" || address > "127.0.0.1:22999" }
-	if r := perform(t, o); !r.Match || len(addresses) != 9 || slices.ContainsFunc(addresses, outside) {
-		t.Errorf("got %v and %+v, want 9 addresses in the range, and a match", addresses, r)
+	if r := perform(t, o); !r.Match || len(addresses) != 10 || slices.ContainsFunc(addresses, outside) {
+		t.Errorf("got %v and %+v, want 10 addresses in the range, and a match", addresses, r)
 	}
 }

@@ -7,6 +7,7 @@
 // keeps the difference. latecomer.go acknowledges records of other members, so that the broker refuses something.
 // dead_letters.go creates the dead-letter policy and reads its topic; the tally compares that topic with the Rejects in
 // the audit log. The leakDetector checks all connections of clients for broker addresses. The screen shows the tally.
+// letter_page.go serves the page for dead letters.
 //
 // With Options.Once, what a member does with a record depends only on the seed, the record's position and its delivery
 // count. So the same seed gives the same acknowledgements, whichever member receives a record. A demo that runs on has

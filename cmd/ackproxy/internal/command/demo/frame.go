@@ -98,11 +98,15 @@ func (d *demo) headingLines(now time.Time, l look) []line {
 		proxies = fmt.Sprintf("%d proxies", d.Proxies)
 	}
 
-	return []line{
+	lines := []line{
 		title,
 		{plainSpan(fmt.Sprintf(" %s %s ", english.Count(d.Members, "member"), l.Arrow)), {bold, proxies},
 			plainSpan(fmt.Sprintf(" %s %s", l.Arrow, english.Count(d.Brokers, "embedded broker")))},
 	}
+	if d.letterPage != nil { // the screen may have pushed the printed link out of sight
+		lines = append(lines, line{{dim, " dead letters: "}, plainSpan(d.letterPage.link())})
+	}
+	return lines
 }
 
 // progressLines returns the progress: a bar if the number of records is limited, and a chart.

@@ -69,11 +69,12 @@ func (p *producer) produceNextRecord(ctx context.Context) {
 	n := p.sent
 	p.sent++
 	t := p.topics[n%int64(len(p.topics))]
+	key, value := newJob(n)
 	r := &kgo.Record{
 		Topic:     t.name,
 		Partition: int32(n / int64(len(p.topics)) % int64(t.partitions)),
-		Key:       fmt.Appendf(nil, "%08d", n),
-		Value:     fmt.Appendf(nil, `{"%s":%d}`, t.name, n),
+		Key:       key,
+		Value:     value,
 	}
 
 	p.cl.Produce(ctx, r, func(r *kgo.Record, err error) {
@@ -89,6 +90,17 @@ func (p *producer) produceNextRecord(ctx context.Context) {
 		}
 		p.ends[r.Topic][r.Partition] = max(p.ends[r.Topic][r.Partition], r.Offset+1)
 	})
+}
+
+// newJob returns a job that somebody could search for: by its order number, or by its customer.
+func newJob(n int64) (key, value []byte) {
+	const firstOrder, firstCustomer, customers = 48_000, 1000, 97
+	order := firstOrder + n
+	customer := firstCustomer + n%customers
+	cents := 990 + n*370%19_000
+	key = fmt.Appendf(nil, "order-%d", order)
+	value = fmt.Appendf(nil, `{"order":%d,"customer":{"id":"cus_%d"},"cents":%d}`, order, customer, cents)
+	return key, value
 }
 
 func (p *producer) recordError(err error) {

@@ -13,7 +13,7 @@ import (
 // scheduler sends it again, and it succeeds in that round.
 
 // retriedJobKey is the key of the first record, and of its copy.
-const retriedJobKey = "00000000"
+const retriedJobKey = "order-48000"
 
 // retriedJobPosition is where the producer writes its first record.
 var retriedJobPosition = recordPosition{topic: topicNames[0]}
