@@ -45,7 +45,7 @@ func TestOpenDeadLetters(t *testing.T) {
 	in.writeDeadLetter(letter.Letter{Group: "slow", Reason: letter.ReleaseAtLimit, DeliveryCount: 2, LimitUnknown: true})
 
 	ctx := browser(t, in.startLive()+"?group=billing")
-	awaitText(t, ctx, "#open-dead-letters", `^Open dead letters 1 the oldest for 3 h`)
+	awaitText(t, ctx, "#open-dead-letters", `^Open dead letters 1 the oldest for 3 h.*; see \S*ackproxy dlq ui$`)
 	t.Run("the list", func(t *testing.T) {
 		awaitText(t, ctx, rowOf("mail"), `^mail healthy$`)
 		awaitText(t, ctx, rowOf("billing"), `^billing 1 open dead letter$`)
@@ -58,7 +58,7 @@ func TestOpenDeadLetters(t *testing.T) {
 		submit(t, ctx, "mail")
 		awaitText(t, ctx, "#open-dead-letters", `^Open dead letters 0$`)
 		submit(t, ctx, "slow")
-		awaitText(t, ctx, "#open-dead-letters", `^Open dead letters 0, 1 unconfirmed$`)
+		awaitText(t, ctx, "#open-dead-letters", `^Open dead letters 0, 1 unconfirmed see \S*ackproxy dlq ui$`)
 	})
 	t.Run("an unknown group", func(t *testing.T) {
 		run(t, ctx, `history.pushState(null, '', '?group=biling'); dispatchEvent(new PopStateEvent('popstate'))`)

@@ -34,3 +34,13 @@ export function countText(open, noun) {
   const unconfirmed = open.unconfirmed ? `, ${number(open.unconfirmed)} unconfirmed` : '';
   return `${open.complete ? '' : 'at least '}${count}${unconfirmed}`;
 }
+
+/**
+ * Names the command that shows the dead letters. It is no link, because that page's address has a secret.
+ * @param {OpenLetters | undefined} open
+ * @param {string} program
+ * @returns {string}
+ */
+export function readingAdvice(open, program) {
+  return needsDecision(open) && !onlyAwaitsGroup(open) ? `see ${program} dlq ui` : '';
+}

@@ -1,6 +1,6 @@
 // The head of the selected group: its name, its lag, its dead letters and the three checks.
 import { $, clock, fill, lasting, number, plural } from './dom.js';
-import { countText, needsDecision, onlyAwaitsGroup } from './letters.js';
+import { countText, needsDecision, onlyAwaitsGroup, readingAdvice } from './letters.js';
 import { short } from './names.js';
 
 /**
@@ -119,8 +119,9 @@ function lettersText({ dead_letters, incomplete }) {
  */
 function openRemark({ open_dead_letters: open }, program) {
   if (open?.never_counted) return `run ${program} report -c FILE`;
-  if (open?.awaiting_group) return `${number(open.awaiting_group)} overdue until the group takes records`;
-  return open?.oldest_ms ? `the oldest for ${lasting(open.oldest_ms)}` : '';
+  let waiting = open?.oldest_ms ? `the oldest for ${lasting(open.oldest_ms)}` : '';
+  if (open?.awaiting_group) waiting = `${number(open.awaiting_group)} overdue until the group takes records`;
+  return [waiting, readingAdvice(open, program)].filter(Boolean).join('; ');
 }
 
 /**
