@@ -226,8 +226,9 @@ func axe(t *testing.T, ctx context.Context) {
 		for _, width := range []int64{1440, 400} {
 			resize(t, ctx, width, 900)
 			setScheme(t, ctx, scheme)
+			// A preload copies imported style sheets into the page, which its content security policy refuses.
 			found := eval(t, ctx, chromedp.Evaluate[[]string](
-				`axe.run().then(r => r.violations.flatMap(v => v.nodes.map(n => v.id + ' ' + n.html + ' ' + n.failureSummary)))`, chromedp.EvalAwaitPromise))
+				`axe.run({preload: false}).then(r => r.violations.flatMap(v => v.nodes.map(n => v.id + ' ' + n.html + ' ' + n.failureSummary)))`, chromedp.EvalAwaitPromise))
 			for _, f := range found {
 				t.Errorf("%s, %d wide: %s", scheme, width, f)
 			}

@@ -15,7 +15,7 @@ import (
 	"github.com/ackproxy/ackproxy/e2e/gateway"
 )
 
-// TestPictures takes the pictures of the manual: from the demo, and from an incident with 25 groups.
+// TestPictures takes the pictures of the manual: from the demo, from an incident with 25 groups, and from a day's dead letters.
 func TestPictures(t *testing.T) {
 	program, err := gateway.PlainProgram()
 	must(t, err)
@@ -24,7 +24,10 @@ func TestPictures(t *testing.T) {
 	t.Setenv("PATH", installed+":"+os.Getenv("PATH"))
 	var all sync.WaitGroup
 	defer all.Wait()
-	for name, take := range map[string]func(*testing.T){"live": pictureOfDemo, "fleet": pictureOfFleet, "live-groups": pictureOfIncident} {
+	pictures := map[string]func(*testing.T){
+		"live": pictureOfDemo, "fleet": pictureOfFleet, "live-groups": pictureOfIncident, "dead-letters": pictureOfDeadLetters,
+	}
+	for name, take := range pictures {
 		all.Go(func() { t.Run(name, take) })
 	}
 }
@@ -92,6 +95,16 @@ func pictureOfIncident(t *testing.T) {
 	do(t, ctx, chromedp.EmulateViewport(1440, 560))
 	time.Sleep(2 * time.Second)
 	savePicture(t, ctx, "live-healthy")
+}
+
+func pictureOfDeadLetters(t *testing.T) {
+	s := startShop(t)
+	s.writeBadDay()
+	ctx := browser(t, s.serveBehindLogin("support@example.com").address)
+	setScheme(t, ctx, "light")
+	awaitText(t, ctx, ".totals", `^212 Open`)
+	resize(t, ctx, 1440, 520)
+	savePicture(t, ctx, "dead-letters")
 }
 
 func savePicture(t *testing.T, ctx context.Context, name string) {

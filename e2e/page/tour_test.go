@@ -25,7 +25,7 @@ type tour struct {
 	*testing.T
 	demo                  *kafka.Process
 	output                string // a file
-	address               string
+	address, letterLink   string
 	report, pause, resume string
 }
 
@@ -41,6 +41,9 @@ func startTour(t *testing.T, args ...string) *tour {
 	t.Cleanup(func() { v.demo.Stop(patience) })
 	testkit.Within(t, patience, "the commands of the demo", func() bool { return strings.Contains(v.printed(), " resume ") })
 	for line := range strings.Lines(v.printed()) {
+		if link, isLink := strings.CutPrefix(line, "Dead letters: "); isLink {
+			v.letterLink = strings.TrimSpace(link)
+		}
 		for word, into := range map[string]*string{"Web UI: ": &v.address, " report ": &v.report, " pause ": &v.pause, " resume ": &v.resume} {
 			if strings.Contains(line, word) {
 				*into = strings.TrimSpace(strings.TrimPrefix(line, "Web UI: "))
