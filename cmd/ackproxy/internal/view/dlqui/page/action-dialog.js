@@ -202,7 +202,7 @@ export class ActionDialog {
     if (!flow.id || isOver || document.hidden) return;
 
     const isIdle = flow.pollError || action?.phase === 'ready';
-    this.#timer = setTimeout(() => this.#poll(flow), isIdle ? IDLE_POLL_MS : BUSY_POLL_MS);
+    this.#timer = window.setTimeout(() => this.#poll(flow), isIdle ? IDLE_POLL_MS : BUSY_POLL_MS);
   }
 
   /** @returns {void} */

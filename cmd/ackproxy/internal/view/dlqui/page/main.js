@@ -125,7 +125,7 @@ function schedulePoll() {
   const isScreenBusy = view.result !== undefined && view.screen.isBusy?.(view.result);
   const isBusy = isScreenBusy || status?.loading || status?.actions.some(isRunning);
   const isFailing = condition.error || status?.problem;
-  pollTimer = setTimeout(refresh, isBusy && !isFailing ? BUSY_POLL_MS : IDLE_POLL_MS);
+  pollTimer = window.setTimeout(refresh, isBusy && !isFailing ? BUSY_POLL_MS : IDLE_POLL_MS);
 }
 
 /** @returns {void} */
