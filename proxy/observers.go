@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/ackproxy/ackproxy/internal/wiring"
 	"github.com/ackproxy/ackproxy/internal/wiring/chainhook"
 	"github.com/ackproxy/ackproxy/policy"
 )
@@ -40,10 +41,10 @@ func (c *Config) checkWritersOfDeadLetters() error {
 }
 
 // attach connects the policies and observers with the server and with each other.
-func (s *Server) attach() {
+func (s *Server) attach() error {
 	parts := slices.Concat(implementing[any](s.cfg.unlistedPolicies()), implementing[any](s.cfg.Observers))
-	auditLogs := implementing[interface{ DeadLettered(policy.DeadLetterReport) }](parts)
-	limitReaders := implementing[interface{ DeliveryLimit(string) (int, bool) }](parts)
+	auditLogs := implementing[wiring.DeadLetterLog](parts)
+	limitReaders := implementing[wiring.DeliveryLimitReader](parts)
 
 	host := policy.Host{
 		TopicName:        s.TopicName,
@@ -66,9 +67,15 @@ func (s *Server) attach() {
 	if !s.cfg.Wiring.HasDeliveryLimits {
 		s.deliveryLimits = &policy.DeliveryLimits{Broker: host.DeliveryLimit}
 	}
+	if open := s.cfg.Wiring.BeforeAttach; open != nil {
+		if err := open(host); err != nil {
+			return err
+		}
+	}
 	for _, attacher := range implementing[policy.Attacher](parts) {
 		attacher.Attach(host)
 	}
+	return nil
 }
 
 // implementing returns the parts that implement the interface T.

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/ackproxy/ackproxy/internal/testkit"
+	"github.com/ackproxy/ackproxy/internal/wiring"
 	"github.com/ackproxy/ackproxy/policy"
 )
 
@@ -38,11 +39,11 @@ func TestPolicyWarnsIfItCannotInfer(t *testing.T) {
 }
 
 func TestEarlyReportsReachTheHost(t *testing.T) {
-	var queue reportQueue
+	var queue wiring.ReportQueue
 	var groups []string
-	queue.add(policy.DeadLetterReport{Group: "early"})
-	queue.attach(func(report policy.DeadLetterReport) { groups = append(groups, report.Group) })
-	queue.add(policy.DeadLetterReport{Group: "late"})
+	queue.Add(policy.DeadLetterReport{Group: "early"})
+	queue.Attach(func(report policy.DeadLetterReport) { groups = append(groups, report.Group) })
+	queue.Add(policy.DeadLetterReport{Group: "late"})
 
 	if got := strings.Join(groups, " "); got != "early late" {
 		t.Errorf("got the reports %q, want early and late", got)

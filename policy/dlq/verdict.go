@@ -311,7 +311,7 @@ func (w *writeJob) countResultsAndSetReason(verdict *policy.Verdict) {
 		phrases = append(phrases, text)
 	}
 
-	if releasedAtLimit > 0 { // the explain command of earlier releases looks for this text
+	if releasedAtLimit > 0 {
 		phrases = append(phrases, fmt.Sprintf("%d for a release at the delivery limit", releasedAtLimit))
 	}
 	if withoutPayload > 0 {

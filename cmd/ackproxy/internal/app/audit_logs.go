@@ -20,8 +20,8 @@ import (
 	"github.com/ackproxy/ackproxy/proxy"
 )
 
-// auditLog is an auditor that is created after the server, because the server can fail to bind its listeners. No event
-// arrives before Serve.
+// auditLog is an auditor that is created once the server has bound its listeners, which can fail. No event arrives
+// before that.
 type auditLog struct {
 	name    string // name in metrics
 	sinks   []audit.Sink
@@ -35,14 +35,29 @@ type runningLog struct {
 	sinks []audit.Sink
 }
 
-// addAuditLog adds an audit log, which New opens at its end.
+// addAuditLog adds an audit log, which openAuditLogs opens.
 func (a *App) addAuditLog(name string, sinks []audit.Sink) *auditLog {
 	l := &auditLog{name: name, sinks: sinks}
 	a.localLogs = append(a.localLogs, l)
 	return l
 }
 
+// openAuditLogs gives the logs their host at once, because they begin with the events that a crash has left.
+func (a *App) openAuditLogs(host policy.Host, chain *policy.Chain) (err error) {
+	for _, l := range a.localLogs {
+		logConfig := a.auditConfig(l, chain)
+		logConfig.TopicName = host.TopicName
+		logConfig.ExpectsTopicName = host.ExpectsTopicName
+		if l.auditor, err = audit.New(logConfig); err != nil {
+			return err
+		}
+		a.allLogs = append(a.allLogs, runningLog{Log: stock.LocalLog{Auditor: l.auditor}, name: l.name, sinks: l.sinks})
+	}
+	return nil
+}
+
 var (
+	_ wiring.DeadLetterLog  = (*auditLog)(nil)
 	_ policy.IntentObserver = (*auditLog)(nil)
 	_ policy.LeaseObserver  = (*auditLog)(nil)
 	_ wiring.Journal        = (*auditLog)(nil)
@@ -63,6 +78,9 @@ func (l *auditLog) Delivered(d *policy.Delivery) { l.auditor.Delivered(d) }
 
 // Lapsed implements policy.LeaseObserver.
 func (l *auditLog) Lapsed(e *policy.Lapse) { l.auditor.Lapsed(e) }
+
+// DeadLettered implements wiring.DeadLetterLog.
+func (l *auditLog) DeadLettered(r policy.DeadLetterReport) { l.auditor.DeadLettered(r) }
 
 // Counted implements requestcount.Observer.
 func (l *auditLog) Counted(count any) { l.auditor.Counted(count) }
