@@ -70,6 +70,43 @@ func (s Selection) where(keeps func(urgency) bool) Selection {
 	return s
 }
 
+// LeftOut returns the dead letters that are not in the result of NotClosed or PlainlyOpen.
+func (s Selection) LeftOut(taken Selection) (skips []Skip) {
+	isTaken := letterSet{}
+	for _, number := range taken.numbers {
+		isTaken.add(number)
+	}
+
+	for _, number := range s.numbers {
+		if isTaken.has(number) {
+			continue
+		}
+		state := s.view.urgencyAt(number)
+		cause := SkipCause(state.state())
+		if state.isClosed() {
+			cause = SkipClosed
+		} else if state == urgencyAcceptedLate {
+			cause = SkipAcceptedLate
+		}
+		skips = s.addToSkips(skips, cause, number)
+	}
+	return skips
+}
+
+func (s Selection) addToSkips(skips []Skip, cause SkipCause, number uint32) []Skip {
+	at := slices.IndexFunc(skips, func(skip Skip) bool { return skip.Cause == cause })
+	if at < 0 {
+		at = len(skips)
+		skips = append(skips, Skip{Cause: cause})
+	}
+
+	skips[at].Count++
+	if len(skips[at].Letters) < maxSkipExamples {
+		skips[at].Letters = append(skips[at].Letters, s.view.describe(number).Place)
+	}
+	return skips
+}
+
 // identity tells a failure from every other, also from a later one of its record.
 func (f *failure) identity() uint64 {
 	origin := f.origin.Value()
@@ -192,22 +229,16 @@ func (s Selection) Replay(ctx context.Context, o Options, rereadTopics []string)
 		}
 	}
 
-	skips := make([]Skip, len(causes))
 	for _, number := range s.numbers {
-		cause, isKnown := causeByRecord[s.recordAt(number)]
-		if !isKnown {
+		switch cause, isKnown := causeByRecord[s.recordAt(number)]; {
+		case !isKnown:
 			outcome.Left++
-			continue
-		}
-		skip := &skips[cause]
-		skip.Cause = causes[cause]
-		skip.Count++
-		if cause != 0 && len(skip.Letters) < maxSkipExamples {
-			skip.Letters = append(skip.Letters, s.view.describe(number).Place)
+		case causes[cause] == skipNone:
+			outcome.Replayed++
+		default:
+			outcome.Skips = s.addToSkips(outcome.Skips, causes[cause], number)
 		}
 	}
-	outcome.Replayed = skips[0].Count
-	outcome.Skips = slices.DeleteFunc(skips[1:], func(skip Skip) bool { return skip.Count == 0 })
 	return outcome, err
 }
 

@@ -3,7 +3,15 @@ package redrive
 // SkipCause says why a run has not replayed a record that it has selected.
 type SkipCause string
 
-// The causes. Skipped has a count for most of them.
+// The causes for which Selection.LeftOut names dead letters. They are about their states.
+const (
+	SkipUnconfirmed  SkipCause = stateUnconfirmed
+	SkipScheduled    SkipCause = stateScheduled
+	SkipAcceptedLate SkipCause = causeAcceptedLate
+	SkipClosed       SkipCause = StateClosed
+)
+
+// The causes of a run. Skipped has a count for most of them.
 const (
 	SkipHops        SkipCause = "hops"
 	SkipNoPayload   SkipCause = "no_payload"

@@ -61,6 +61,7 @@ func TestReplayOfSeveralTakesOnlyOpenLetters(t *testing.T) {
 	seen := r.put(r.letter(0), r.letter(1, unconfirmed), lacking).Seen
 	ended := r.act(all(kindReplay, seen), "", 1)
 	if len(ended.Skips) != 2 || !slices.Equal(ended.Skips[0].IDs, []string{"dlq.orders/0/2"}) ||
+		!slices.Equal(ended.Skips[1].IDs, []string{"dlq.orders/0/1"}) ||
 		!strings.Contains(ended.Skips[0].Text, "no copy") || !strings.Contains(ended.Skips[1].Text, "may already have finished") {
 		t.Errorf("got %+v, want both other dead letters explained", ended.Skips)
 	}

@@ -13,6 +13,11 @@ import (
 
 // skipTexts follow "Skipped 3 jobs:", so each is about any one of them.
 var skipTexts = map[redrive.SkipCause]string{
+	redrive.SkipUnconfirmed:  "The job may already have finished. To replay it anyway, open its dead letter.",
+	redrive.SkipAcceptedLate: "The worker has finished the job, but said so too late. To replay it anyway, open its dead letter.",
+	redrive.SkipScheduled:    "The job will be tried again by itself. To replay it now, open its dead letter.",
+	redrive.SkipClosed:       "The job is already replayed, discarded or finished.",
+
 	redrive.SkipHops: "The job has already failed after several replays. To replay it once more, open its dead letter.",
 	redrive.SkipNoPayload: "The dead letter has no copy of the job. " +
 		"An administrator can let this page read the job from its topic (--reread).",
@@ -122,27 +127,16 @@ func describeSkip(skip redrive.Skip, facts replayFacts) skippedJobs {
 	return skipped
 }
 
-func countClosed(records redrive.RecordCounts) int {
-	return records.Replayed + records.Discarded + records.Accepted
-}
-
-const closedText = "The job is already replayed, discarded or finished."
-
-// describeNotReplayed explains the chosen dead letters that a replay has not taken, because of their state.
-func describeNotReplayed(chosen, taken redrive.RecordCounts) []skippedJobs {
-	const alone = " To replay it anyway, open its dead letter."
-	skips := []skippedJobs{
-		{Count: chosen.Unconfirmed - taken.Unconfirmed, Text: "The job may already have finished." + alone},
-		{Count: chosen.AcceptedLate - taken.AcceptedLate, Text: "The worker has finished the job, but said so too late." + alone},
-		{Count: chosen.Scheduled - taken.Scheduled, Text: "The job will be tried again by itself." + alone},
-		{Count: countClosed(chosen), Text: closedText},
+// describeLeftOut explains the chosen dead letters that an action has not taken, because of their state.
+func describeLeftOut(skips []redrive.Skip) (described []skippedJobs) {
+	for _, skip := range skips {
+		described = append(described, describeSkip(skip, replayFacts{}))
 	}
-	return slices.DeleteFunc(skips, func(skip skippedJobs) bool { return skip.Count == 0 })
+	return described
 }
 
-func describeDiscard(sum redrive.DiscardResult, chosen redrive.RecordCounts, isCheck, isComplete bool) action {
-	undecided := chosen.Failed - countClosed(chosen)
-	result := action{Count: min(int(sum.Discarded+sum.RunningRounds), undecided)}
+func describeDiscard(sum redrive.DiscardResult, taken redrive.RecordCounts, isCheck, isComplete bool) action {
+	result := action{Count: min(int(sum.Discarded+sum.RunningRounds), taken.Failed)}
 	switch {
 	case result.Count == 0 && isCheck:
 		result.Summary = "There is nothing to discard."
@@ -162,20 +156,17 @@ func describeDiscard(sum redrive.DiscardResult, chosen redrive.RecordCounts, isC
 		}
 	}
 	if isCheck && result.Count > 0 {
-		warn(int64(chosen.Scheduled), "That includes %s that would have been tried again without you.")
-		warn(int64(chosen.Unconfirmed), "That includes %s of which it is not known whether the work was done.")
+		warn(int64(taken.Scheduled), "That includes %s that would have been tried again without you.")
+		warn(int64(taken.Unconfirmed), "That includes %s of which it is not known whether the work was done.")
 	}
 	warn(sum.TooLate, "A replay has already begun to send %s, which may run despite the discard.")
 	warn(sum.RunningRounds, "The next try of %s is already running. It cannot be stopped, but no other follows.")
 	warn(sum.UnendedRounds, "The next try of %s is just being sent, so further tries may follow. Look again in a minute.")
 
-	if left := undecided - result.Count - int(sum.UnendedRounds); left > 0 && isComplete {
+	if left := taken.Failed - result.Count - int(sum.UnendedRounds); left > 0 && isComplete {
 		result.Skips = append(result.Skips, skippedJobs{Count: left, Text: closedMeanwhileText})
 	} else if left > 0 {
 		result.Details = append(result.Details, fmt.Sprintf("It ended before it got to %s. Discard again to continue.", countJobs(left)))
-	}
-	if closed := countClosed(chosen); closed > 0 {
-		result.Skips = append(result.Skips, skippedJobs{Count: closed, Text: closedText})
 	}
 	return result
 }

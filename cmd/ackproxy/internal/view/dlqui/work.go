@@ -39,10 +39,10 @@ func (s *Server) planWork(ctx context.Context, request prepareRequest) (work, *v
 		return nil, nil, err
 	}
 	if request.Kind == kindDiscard {
-		return &discardWork{server: s, chosen: chosen.Records(), letters: chosen.NotClosed()}, nil, nil
+		return &discardWork{server: s, chosen: chosen, letters: chosen.NotClosed()}, nil, nil
 	}
 
-	replay := &replayWork{server: s, chosen: chosen.Records(), letters: chosen.PlainlyOpen(), options: s.Replay}
+	replay := &replayWork{server: s, chosen: chosen, letters: chosen.PlainlyOpen(), options: s.Replay}
 	replay.options.Client = s.Index.Client
 	replay.options.ConfiguredLimit = s.Index.ConfiguredLimit
 	replay.options.MaxHops = redrive.DefaultMaxHops
@@ -131,7 +131,7 @@ func (s *Server) planEdit(
 // replayWork replays dead letters.
 type replayWork struct {
 	server   *Server
-	chosen   redrive.RecordCounts
+	chosen   redrive.Selection
 	letters  redrive.Selection // the part of the chosen ones that it takes
 	options  redrive.Options
 	warnings []string
@@ -159,14 +159,14 @@ func (w *replayWork) do(ctx context.Context, current step) (action, error) {
 	if current.isCheck && outcome.Replayed > 0 {
 		result.Warnings = slices.Concat(w.warnings, result.Warnings)
 	}
-	result.Skips = append(result.Skips, describeNotReplayed(w.chosen, w.letters.Records())...)
+	result.Skips = append(result.Skips, describeLeftOut(w.chosen.LeftOut(w.letters))...)
 	return result, err
 }
 
 // discardWork discards dead letters.
 type discardWork struct {
 	server  *Server
-	chosen  redrive.RecordCounts
+	chosen  redrive.Selection
 	letters redrive.Selection
 }
 
@@ -187,7 +187,8 @@ func (w *discardWork) do(ctx context.Context, current step) (action, error) {
 	}
 
 	sum, err := w.letters.Discard(ctx, o)
-	result := describeDiscard(sum, w.chosen, current.isCheck, err == nil)
+	result := describeDiscard(sum, w.letters.Records(), current.isCheck, err == nil)
+	result.Skips = append(result.Skips, describeLeftOut(w.chosen.LeftOut(w.letters))...)
 	result.Technical = slices.Sorted(maps.Keys(warnings))
 	return result, err
 }
