@@ -45,18 +45,32 @@ case "$*" in
   *'get pods ackproxy-operator'*) echo '{"status":{"phase":"Running"}}' ;;
   *'get pods'*) echo '{"items":['$(pod shop billing-0),$(pod post mail-0)']}' ;;
   *'/ackproxy status'*) echo '{"proxies":[{"name":"billing-0","groups":["billing"]},{"name":"mail-0","groups":["mail"]}]}' ;;
-  *--records=-*) cat; echo 'command terminated with exit code 3' >&2; exit 3 ;;
+  *--records=-* | *--value-file=-*) cat; echo 'command terminated with exit code 3' >&2; exit 3 ;;
+  *--value-only*) echo '{"id": 7}'; echo 'command terminated with exit code 100' >&2; exit 100 ;;
   *'dlq show'*) kill -INT $PPID; exec cat ;;
   *' -') in_pod "$@" ;;
   *success_status*) echo 'command terminated with exit code 100' >&2; exit 100 ;;
 esac
 `
 
-func TestKubectlPlugin(t *testing.T) {
-	t.Parallel()
+// newPluginCmd prepares a run of the plugin in a directory of its own, in which kubectl is a script.
+func newPluginCmd(t *testing.T, kubectl, args string) *exec.Cmd {
 	program, err := gateway.Program()
 	mustSucceed(t, err)
+	dir := t.TempDir()
+	testkit.WriteProgram(t, filepath.Join(dir, "kubectl"), []byte(kubectl))
+	for _, name := range []string{"ackproxy", "kubectl-ackproxy"} {
+		mustSucceed(t, os.Symlink(program, filepath.Join(dir, name)))
+	}
 
+	cmd := exec.Command(filepath.Join(dir, "kubectl-ackproxy"), strings.Fields(args)...)
+	cmd.Dir = dir
+	cmd.Env = append(os.Environ(), "PATH="+dir+":/usr/bin:/bin")
+	return cmd
+}
+
+func TestKubectlPlugin(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		args         string
 		status       int
@@ -79,6 +93,17 @@ func TestKubectlPlugin(t *testing.T) {
 			call:   "delete pod ackproxy-operator-",
 		},
 		{args: "dlq show --topic dlq.orders", status: 130, call: "delete pod ackproxy-operator-"},
+		{args: "dlq redrive --value-file list", status: 3, output: "the list", call: `"records":"list"`},
+		{args: "dlq redrive --value-file missing", status: 2, output: "--value-file: open missing"},
+		{args: "dlq redrive --value-file list --records list", status: 2, output: "only one file"},
+		{
+			args:   "dlq show --value-only --schema-registry http://registry:8081",
+			output: `{"id": 7}`,
+			call:   "dlq show --value-only --schema-registry http://registry:8081",
+		},
+		{args: "dlq ui --listen 0.0.0.0:8080", status: 2, output: "only on this machine"},
+		{args: "dlq ui --secret-file list", status: 2, output: "local path"},
+		{args: "dlq ui --chart-namespace empty", status: 125, output: "operator.enabled"},
 		{args: "pause billing --context prod", status: 1, call: "--namespace=shop --context=prod get configmap rules"},
 		{args: "pause unknown", status: 2, output: "kubectl ackproxy pause unknown --configmap post/rules"},
 		{args: "report audit.jsonl", status: 2, output: "local path"},
@@ -108,17 +133,9 @@ func TestKubectlPlugin(t *testing.T) {
 		{args: "status --context guest", status: 125, output: "create pods/exec"},
 	} {
 		t.Run(c.args, func(t *testing.T) {
-			dir := t.TempDir()
-			testkit.WriteProgram(t, filepath.Join(dir, "kubectl"), []byte(fakeKubectl))
+			cmd := newPluginCmd(t, fakeKubectl, c.args)
+			dir := cmd.Dir
 			mustSucceed(t, os.WriteFile(filepath.Join(dir, "list"), []byte("the list"), 0o600))
-
-			for _, name := range []string{"ackproxy", "kubectl-ackproxy"} {
-				mustSucceed(t, os.Symlink(program, filepath.Join(dir, name)))
-			}
-
-			cmd := exec.Command(filepath.Join(dir, "kubectl-ackproxy"), strings.Fields(c.args)...)
-			cmd.Dir = dir
-			cmd.Env = append(os.Environ(), "PATH="+dir+":/usr/bin:/bin")
 			cmd.Stdin = strings.NewReader(readFromRoot(t, "cmd/ackproxy/testdata/trouble.jsonl"))
 
 			out, err := cmd.CombinedOutput()

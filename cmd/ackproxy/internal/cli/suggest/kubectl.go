@@ -12,8 +12,8 @@ const kubectlProgram = "kubectl ackproxy"
 
 // Kubectl describes the shell of a user who has started this process through the kubectl plugin.
 type Kubectl struct {
-	Flags       []string `json:"flags,omitempty"`   // the plugin's flags, such as --context and its value
-	RecordsFile string   `json:"records,omitempty"` // the user's file that arrives as --records -
+	Flags        []string `json:"flags,omitempty"`   // the plugin's flags, such as --context and its value
+	StreamedFile string   `json:"records,omitempty"` // the user's file that arrives as --records - or --value-file -
 }
 
 // kubectl is nil unless the plugin has started this process.
@@ -45,8 +45,8 @@ func (k *Kubectl) restoreUserArguments(args []string) (kept []string) {
 			return append(kept, args[i:]...)
 		case arg == "--context" || slices.Contains(ClusterFlags, arg):
 			i++
-		case k.RecordsFile != "" && arg == "--records" && isNextStdin:
-			kept = append(kept, Flag(arg, k.RecordsFile)...)
+		case k.StreamedFile != "" && (arg == "--records" || arg == "--value-file") && isNextStdin:
+			kept = append(kept, Flag(arg, k.StreamedFile)...)
 			i++
 		default:
 			kept = append(kept, arg)

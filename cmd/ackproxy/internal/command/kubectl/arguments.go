@@ -145,7 +145,7 @@ func (i *invocation) refuseLocalInput() (err error) {
 
 	i.cmd.Flags().Visit(func(flag *pflag.Flag) {
 		switch placeholder, _ := pflag.UnquoteUsage(flag); {
-		case flag.Name == "records": // its file is streamed
+		case slices.Contains(streamedFlags, flag.Name):
 		case placeholder == "FILE" || placeholder == "DIR":
 			err = cli.UsageErrorf("--%s names a local path, and the plugin takes its settings from the cluster "+
 				"(leave the flag out, or run ackproxy without kubectl; %s)", flag.Name, besideRemedy)

@@ -41,6 +41,7 @@ Examples:
   kubectl ackproxy report --group billing
   kubectl ackproxy pause billing -n shop
   kubectl ackproxy dlq redrive --topic dlq.orders --dry-run
+  kubectl ackproxy dlq ui
 ` + flagsHelp + `
 The exit code is the command's own, or 125 if it could not be started or has no result.
 `

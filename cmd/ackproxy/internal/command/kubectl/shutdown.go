@@ -15,9 +15,11 @@ import (
 // shutdownSocket is an abstract socket, which needs no writable directory and exists only inside the pod.
 const shutdownSocket = "@ackproxy-operator-shutdown"
 
-// stopConnectedCommandsAtShutdown waits for ctx, tells all connected commands to stop, and returns when they have
-// ended. The pod's grace period limits that wait.
+// stopConnectedCommandsAtShutdown waits until ctx ends or a command says that its user has gone. It then tells all
+// connected commands to stop, and returns when they have ended. The pod's grace period or deadline limits that wait.
 func stopConnectedCommandsAtShutdown(ctx context.Context, listener *net.UnixListener) {
+	ctx, shutDown := context.WithCancel(ctx)
+	defer shutDown()
 	context.AfterFunc(ctx, func() { listener.Close() })
 
 	var commands sync.WaitGroup
@@ -26,18 +28,21 @@ func stopConnectedCommandsAtShutdown(ctx context.Context, listener *net.UnixList
 		if err != nil {
 			break
 		}
-		commands.Go(func() { stopCommand(ctx, conn) })
+		commands.Go(func() { watchCommand(ctx, conn, shutDown) })
 	}
 	<-ctx.Done()
 	commands.Wait()
 }
 
-// stopCommand waits for ctx, tells one command to stop, and waits for its end. Errors mean that it has ended already.
-func stopCommand(ctx context.Context, conn *net.UnixConn) {
+// watchCommand tells one command to stop when ctx ends, and waits for its end. Errors mean that it has ended already.
+func watchCommand(ctx context.Context, conn *net.UnixConn, shutDown func()) {
 	defer conn.Close()
+	stop := context.AfterFunc(ctx, func() { _ = conn.CloseWrite() })
+	defer stop()
 
-	<-ctx.Done()
-	_ = conn.CloseWrite()
+	if _, err := conn.Read(make([]byte, 1)); err == nil { // only reportUserGone writes
+		shutDown()
+	}
 	_, _ = io.Copy(io.Discard, conn)
 }
 
@@ -63,4 +68,11 @@ func (w *shutdownWatch) start(socket string, stop func()) {
 		w.hasBegun.Store(true)
 		stop()
 	}()
+}
+
+// reportUserGone ends the operator's pod, because a plugin that has lost its connection cannot delete it.
+func (w *shutdownWatch) reportUserGone() {
+	if w.conn != nil {
+		_, _ = w.conn.Write([]byte{0}) // an error means that the pod ends already
+	}
 }

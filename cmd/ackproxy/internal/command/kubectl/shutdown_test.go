@@ -26,7 +26,7 @@ func TestPodStopsItsCommandAndWaits(t *testing.T) {
 	ctx, deletePod := context.WithCancel(t.Context())
 	podEnded := make(chan struct{})
 	go func() {
-		stopCommand(ctx, conn)
+		watchCommand(ctx, conn, deletePod)
 		close(podEnded)
 	}()
 	deletePod()
@@ -39,4 +39,30 @@ func TestPodStopsItsCommandAndWaits(t *testing.T) {
 	}
 	command.conn.Close()
 	<-podEnded
+}
+
+func TestPodEndsWhenItsUserHasGone(t *testing.T) {
+	t.Chdir(t.TempDir())
+	listener, err := net.ListenUnix("unix", &net.UnixAddr{Name: "socket"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer listener.Close()
+
+	podEnded := make(chan struct{})
+	go func() {
+		stopConnectedCommandsAtShutdown(t.Context(), listener)
+		close(podEnded)
+	}()
+
+	var command shutdownWatch
+	command.start("socket", func() {})
+	command.reportUserGone()
+	command.conn.Close()
+
+	select {
+	case <-podEnded:
+	case <-time.After(time.Minute):
+		t.Error("the pod still runs, want it to end with its command")
+	}
 }
