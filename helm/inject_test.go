@@ -30,6 +30,7 @@ func TestInjectGolden(t *testing.T) {
 	for file, render := range map[string]func() (string, string, error){
 		"golden/inject/default.yaml":                   func() (string, string, error) { return injected(t) },
 		"golden/inject/values.yaml":                    func() (string, string, error) { return injected(t, "--values", "golden/inject/values/all.yaml") },
+		"golden/inject/page.yaml":                      func() (string, string, error) { return renderPage(t) },
 		"../cmd/ackproxy/internal/inject/sidecar.yaml": func() (string, string, error) { return sidecar(t) },
 	} {
 		t.Run(filepath.Base(file), func(t *testing.T) {

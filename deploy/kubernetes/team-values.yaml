@@ -2,6 +2,7 @@
 # Give them after the platform's values. The release then has only the operator's PodTemplate.
 injectByLabel: false
 live: {enabled: false}
+deadLetterPage: {enabled: false}
 monitoring: {enabled: false}
 preflight: {enabled: false}
 scheduler: {enabled: false} # the platform's release has it

@@ -1,7 +1,7 @@
-{{/* The operator and the scheduler have Kafka users that no other pod may have. Their values have the same keys. */}}
+{{/* The operator, the scheduler and the page for dead letters have Kafka users that no other pod may have. Their values have the same keys. */}}
 
 {{/*
-Checks the values of the operator or the scheduler, and returns its connection as JSON: at, cluster, ca, secret, properties (the Secret of kafkaClient),
+Checks the values of one of them, and returns its connection as JSON: at, cluster, ca, secret, properties (the Secret of kafkaClient),
 audience, and files (where each file of cluster comes from). It takes a dict with root, and at: the name of the value.
 */}}
 {{- define "inject.privileged" -}}
@@ -14,16 +14,20 @@ audience, and files (where each file of cluster comes from). It takes a dict wit
 {{- $audience := ($values.kafkaClient).tokenAudience }}
 {{- $others := list ($all.kafkaClient).secret ($live.kafkaClient).secret $live.secret ($all.audit).secret ($all.deadLetters).secret }}
 {{- range $all.envFrom }}{{ $others = append $others (.secretRef).name }}{{ end }}
-{{- $peerAt := ternary "scheduler" "operator" (eq $at "operator") }}
-{{- $peer := get $all $peerAt | default dict }}
-{{- range $key, $secret := dict "kafkaClient.secret" $properties "secret" $values.secret }}
+{{- $peers := omit (pick $all "operator" "scheduler" "deadLetterPage") $at }}
+{{- $otherAccounts := list "default" $live.serviceAccountName }}
+{{- range $peers }}{{ $otherAccounts = append $otherAccounts (.).serviceAccountName }}{{ end }}
+{{- range $key, $secret := dict "kafkaClient.secret" $properties "secret" $values.secret "login.secret" ($values.login).secret }}
 {{- if and $secret (has $secret $others) }}
 {{- fail (printf "%s.%s is also given to the sidecars or the web UI: create a Secret for the %s alone" $at $key $at) }}
-{{- else if and $secret (has $secret (list ($peer.kafkaClient).secret $peer.secret)) }}
+{{- end }}
+{{- range $peerAt, $peer := $peers }}
+{{- if and $secret (has $secret (list (($peer).kafkaClient).secret ($peer).secret)) }}
 {{- fail (printf "%s.%s is also given to the %s: create a Secret for the %s alone" $at $key $peerAt $at) }}
 {{- end }}
 {{- end }}
-{{- if and $audience (has ($values.serviceAccountName | default "default") (list "default" $live.serviceAccountName $peer.serviceAccountName)) }}
+{{- end }}
+{{- if and $audience (has ($values.serviceAccountName | default "default") $otherAccounts) }}
 {{- fail (printf "%s.kafkaClient.tokenAudience would give the %s's ACLs to other pods: set %s.serviceAccountName to a service account that no other pod uses" $at $at $at) }}
 {{- end }}
 {{- $ca := include "inject.ca" (dict "ca" $values.ca "optional" true) | fromJson }}
@@ -31,7 +35,7 @@ audience, and files (where each file of cluster comes from). It takes a dict wit
 {{- include "inject.checkIdentity" (dict "settings" $cluster "audience" $audience "at" (print $at ".kafkaClient")) }}
 {{- $dir := printf "/secrets/%s/" $at }}
 {{- /* Released values may have a username without a Secret, so only the Secret turns on its checks. */}}
-{{- if or $values.secret (eq $at "scheduler") }}
+{{- if or $values.secret (ne $at "operator") }}
 {{- $cluster = (include "inject.withSecret" (dict "settings" (dict "cluster" $cluster) "secret" $values.secret "dir" $dir "at" $at "cluster" (print $at ".cluster")) | fromJson).cluster }}
 {{- end }}
 {{- $files := dict }}
@@ -57,7 +61,7 @@ volume does not say so in its status. The command names what is missing.
       - {name: kafka-client, mountPath: /secrets/kafka-client, readOnly: true}
       {{- end }}
       {{- if .secret }}
-      - {name: {{ .at }}, mountPath: /secrets/{{ .at }}, readOnly: true}
+      - {name: {{ lower .at }}, mountPath: /secrets/{{ .at }}, readOnly: true}
       {{- end }}
       {{- if .ca }}
       - {name: kafka-ca, mountPath: /secrets/kafka, readOnly: true}
@@ -71,7 +75,7 @@ volumes:
     secret: {secretName: {{ quote . }}, optional: true}
   {{- end }}
   {{- if .secret }}
-  - name: {{ .at }}
+  - name: {{ lower .at }}
     secret: {secretName: {{ quote .secret }}, optional: true}
   {{- end }}
   {{- with .ca }}
@@ -95,6 +99,20 @@ root, and cluster: the connection that replaces theirs.
 {{- $_ := set $routing "clusters" $clusters }}
 {{- end }}
 {{- toJson $routing }}
+{{- end }}
+
+{{/* The settings of the dlq policy for a pod that views and replays dead letters, as JSON. It takes a dict with root, and user: a result of inject.privileged. */}}
+{{- define "inject.operatorPolicy" -}}
+{{- $dlqValues := (.root.Values.deadLetters).config | default dict }}
+{{- $dlq := include "inject.routing" (dict "root" .root "cluster" .user.cluster) | fromJson }}
+{{- if or $dlq ($dlqValues.cluster).bootstrap .user.files (hasKey .user.cluster "tls") .user.cluster.sasl }}
+{{- $_ := set $dlq "cluster" (merge (pick ($dlqValues.cluster | default dict) "bootstrap") (deepCopy .user.cluster)) }}
+{{- end }}
+{{- /* Retries stay in one cluster, whatever the upstream of this pod is. */}}
+{{- if and (include "inject.hasRetry" $dlq) ($dlq.cluster).bootstrap }}
+{{- $_ := set $dlq "source" $dlq.cluster }}
+{{- end }}
+{{- toJson $dlq }}
 {{- end }}
 
 {{/* Not empty if the settings of a dlq policy have retry, for all jobs or in a rule. */}}

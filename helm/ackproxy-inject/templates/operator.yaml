@@ -10,15 +10,7 @@
 {{- fail "operator.enabled needs the brokers: set operator.kafkaClient.secret or operator.cluster.bootstrap" }}
 {{- end }}
 {{- $topic := $audit.topic | default "ackproxy.audit" }}
-{{- $dlqValues := (.Values.deadLetters).config | default dict }}
-{{- $dlq := include "inject.routing" (dict "root" . "cluster" $own) | fromJson }}
-{{- if or $dlq ($dlqValues.cluster).bootstrap $user.files }}
-{{- $_ := set $dlq "cluster" (merge (pick ($dlqValues.cluster | default dict) "bootstrap") (deepCopy $own)) }}
-{{- end }}
-{{- /* Retries stay in one cluster, whatever the upstream of this pod is. */}}
-{{- if and (include "inject.hasRetry" $dlq) ($dlq.cluster).bootstrap }}
-{{- $_ := set $dlq "source" $dlq.cluster }}
-{{- end }}
+{{- $dlq := include "inject.operatorPolicy" (dict "root" . "user" $user) | fromJson }}
 {{- $sidecar := (include "inject.sidecar" . | fromYaml).container }}
 # "kubectl ackproxy" creates a pod from this template for each command that reads or writes records, and deletes it afterwards.
 apiVersion: v1
