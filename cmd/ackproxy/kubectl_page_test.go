@@ -21,7 +21,9 @@ import (
 var pageKubectl = strings.Replace(fakeKubectl, `case "$*" in`, `case "$*" in
   *context=noforward*port-forward*)
     echo 'error: error upgrading connection: pods "x" is forbidden: User "engineer" cannot' >&2; exit 1 ;;
-  *port-forward*) echo $$ > forward.pid; echo "Forwarding from 127.0.0.1:4711 -> ${!#}"; exec sleep 600 ;;
+  *port-forward*)
+    [ ! -e unreachable ] || exit 1
+    echo $$ > forward.pid; echo "Forwarding from 127.0.0.1:4711 -> ${!#}"; exec sleep 600 ;;
   *'dlq ui'*) echo $$ > exec.pid; in_pod "$@"; exit ;;`, 1)
 
 // pageRun is "kubectl ackproxy dlq ui".
@@ -70,6 +72,12 @@ func (r *pageRun) findProcess(pidFile string) *os.Process {
 	return process
 }
 
+// cutForwarding ends kubectl port-forward, and lets no other one reach the pod.
+func (r *pageRun) cutForwarding() error {
+	mustSucceed(r.t, os.WriteFile(filepath.Join(r.cmd.Dir, "unreachable"), nil, 0o600))
+	return r.findProcess("forward.pid").Kill()
+}
+
 func (r *pageRun) checkEnd(status int, message string) {
 	r.t.Helper()
 	err := r.cmd.Wait()
@@ -108,7 +116,7 @@ func TestKubectlPage(t *testing.T) {
 		message string
 	}{
 		"Ctrl-C":            {func(r *pageRun) error { return r.cmd.Process.Signal(os.Interrupt) }, 130, ""},
-		"lost port-forward": {func(r *pageRun) error { return r.findProcess("forward.pid").Kill() }, 125, "run the command again"},
+		"lost port-forward": {(*pageRun).cutForwarding, 125, "run the command again"},
 		"lost exec":         {func(r *pageRun) error { return r.findProcess("exec.pid").Kill() }, 130, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -137,6 +145,19 @@ func TestKubectlPage(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestKubectlPageForwardsAgain(t *testing.T) {
+	t.Parallel()
+	r := startPageRun(t, "")
+	r.awaitSecret()
+	mustSucceed(t, r.findProcess("forward.pid").Kill())
+	testkit.Within(t, time.Minute, "a port-forward at the link's port", func() bool {
+		return strings.Contains(r.readFile("calls"), "--address=127.0.0.1 4711:")
+	})
+
+	mustSucceed(t, r.cmd.Process.Signal(os.Interrupt))
+	r.checkEnd(130, "")
 }
 
 func TestKubectlPageThatCannotStart(t *testing.T) {

@@ -22,7 +22,7 @@ const loopback = "127.0.0.1"
 
 var (
 	linkInPod      = regexp.MustCompile(`http://127\.0\.0\.1:(\d+)/#`)
-	forwardingLine = regexp.MustCompile(`^Forwarding from (\S+) ->`)
+	forwardingLine = regexp.MustCompile(`^Forwarding from 127\.0\.0\.1:(\d+) ->`)
 )
 
 // localPagePort returns the port of --listen, which means an address of this machine.
@@ -83,50 +83,58 @@ func (i *invocation) forwardToLink(ctx context.Context, t execTarget, output *os
 			continue
 		}
 
-		return i.forwardPort(ctx, t, localPort+":"+link[1], func(localAddress string) {
-			fmt.Print(strings.Replace(announcement.String(), link[0], "http://"+localAddress+"/#", 1))
+		return i.keepForwarding(ctx, t, localPort, link[1], func(port string) {
+			fmt.Print(strings.Replace(announcement.String(), link[0], "http://"+loopback+":"+port+"/#", 1))
 			fmt.Println("The page runs until you press Ctrl-C, which also stops a running action.")
 		})
 	}
 	return nil
 }
 
-// forwardPort runs kubectl port-forward, and calls onListening once it listens. It always returns an error.
-func (i *invocation) forwardPort(ctx context.Context, t execTarget, ports string, onListening func(address string)) error {
-	// The messages appear only after a failure, because kubectl also logs each connection that a browser drops.
+// keepForwarding starts kubectl port-forward again for as long as it reaches the pod, because kubectl may give up when a
+// browser drops a single connection. It calls onListening once, and always returns an error.
+func (i *invocation) keepForwarding(ctx context.Context, t execTarget, localPort, podPort string, onListening func(port string)) error {
+	chosenPort, lastMessage, err := i.forwardPort(ctx, t, localPort+":"+podPort, onListening)
+	if chosenPort == "" {
+		err = explainKubectlFailure(err, lastMessage, i.describeInChartNamespace("create pods/portforward"))
+		if errors.Is(err, errForbidden) {
+			return err
+		}
+		return fmt.Errorf("kubectl could not forward a port to the page\n%s", lastMessage)
+	}
+
+	for chosenPort != "" {
+		chosenPort, lastMessage, _ = i.forwardPort(ctx, t, chosenPort+":"+podPort, func(string) {}) // the message says more
+	}
+	return fmt.Errorf("the connection to the page has ended, which stops a running action (run the command again)\n%s", lastMessage)
+}
+
+// forwardPort runs kubectl port-forward to its end. It returns the local port, or "" if kubectl has never listened.
+func (i *invocation) forwardPort(ctx context.Context, t execTarget, ports string, onListening func(port string)) (port, lastMessage string, err error) {
+	// The user sees only the last message, because kubectl also logs each connection that a browser drops.
 	var messages bytes.Buffer
 	forward := i.kubectlCmd(ctx, i.chartNamespace, "port-forward", t.object, "--address="+loopback, ports)
 	forward.Stderr = &messages
 	output, err := forward.StdoutPipe()
 	if err != nil {
-		return err
+		return "", err.Error(), err
 	}
 
-	hasListened := make(chan bool, 1)
-	go func() { hasListened <- awaitListening(output, onListening) }()
+	listenedAt := make(chan string, 1)
+	go func() { listenedAt <- awaitListening(output, onListening) }()
 	err = cli.RunSubprocess(forward) // closes output
 
 	lines := strings.Split(strings.TrimSpace(messages.String()), "\n")
-	lastMessage := lines[len(lines)-1]
-	if <-hasListened {
-		return fmt.Errorf("the connection to the page has ended, which stops a running action (run the command again; "+
-			"if the chart's operator.deadlineSeconds has passed, you can raise it)\n%s", lastMessage)
-	}
-
-	err = explainKubectlFailure(err, lastMessage, i.describeInChartNamespace("create pods/portforward"))
-	if errors.Is(err, errForbidden) {
-		return err
-	}
-	return fmt.Errorf("kubectl could not forward a port to the page\n%s", lastMessage)
+	return <-listenedAt, lines[len(lines)-1], err
 }
 
 // awaitListening reads the output of kubectl port-forward to its end, because kubectl prints a line for each connection.
-func awaitListening(output io.Reader, onListening func(address string)) (hasListened bool) {
+func awaitListening(output io.Reader, onListening func(port string)) (port string) {
 	for lines := bufio.NewScanner(output); lines.Scan(); {
-		if found := forwardingLine.FindStringSubmatch(lines.Text()); found != nil && !hasListened {
-			hasListened = true
-			onListening(found[1])
+		if found := forwardingLine.FindStringSubmatch(lines.Text()); found != nil && port == "" {
+			port = found[1]
+			onListening(port)
 		}
 	}
-	return hasListened
+	return port
 }
