@@ -23,6 +23,7 @@
 {{- /* In the quotes of CSV, a group may have a comma, or the name true. */}}
 {{- range $page.ignoreGroups }}{{ $args = append $args (printf `--ignore-groups="%s"` (replace `"` `""` .)) }}{{ end }}
 
+{{- $dlq := include "inject.operatorPolicy" (dict "root" . "user" $user) | fromJson }}
 {{- $loginConfig := include "inject.loginConfig" $login }}
 {{- $sidecar := (include "inject.sidecar" . | fromYaml).container }}
 {{- $selector := dict "app.kubernetes.io/name" "ackproxy-dlq-ui" "app.kubernetes.io/instance" .Release.Name }}
@@ -71,10 +72,8 @@ spec:
               value: 127.0.0.1:19092
             - name: ACKPROXY_ADMIN_LISTEN # nor can one say which groups are paused
               value: none
-            {{- with include "inject.operatorPolicy" (dict "root" . "user" $user) | fromJson }}
-            - name: ACKPROXY_EXTRA_POLICY
-              value: {{ dict "name" "dlq" "builtin" "dlq" "config" . | toJson | quote }}
-            {{- end }}
+            - name: ACKPROXY_EXTRA_POLICY # without a policy, the command would ask a proxy on its machine for the brokers
+              value: {{ dict "name" "dlq" "builtin" "dlq" "config" $dlq | toJson | quote }}
             {{- with $user.cluster.bootstrap }}
             - name: ACKPROXY_UPSTREAM_BOOTSTRAP
               value: {{ join "," . | quote }}

@@ -132,6 +132,8 @@ spec:
               value: 127.0.0.1:19092
             - name: ACKPROXY_ADMIN_LISTEN # nor can one say which groups are paused
               value: none
+            - name: ACKPROXY_EXTRA_POLICY # without a policy, the command would ask a proxy on its machine for the brokers
+              value: "{\"builtin\":\"dlq\",\"config\":{},\"name\":\"dlq\"}"
             - name: ACKPROXY_KAFKA_CLIENT_PROPERTIES
               value: /secrets/kafka-client/client.properties
           volumeMounts:
