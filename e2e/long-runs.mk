@@ -13,7 +13,7 @@
 # longest first. Any other check runs alone. That is the place for one that fills the machine, because others have deadlines.
 WAITING = k8s-pods rules logins slow-brokers long-outage slow-dns keycloak withhold advice quiet
 BUSY = audit-truth retries frameworks k8s-api fleet chaos-fixtures chaos-spring simulation memory-limit \
-  redrive crash chaos-runs restart incidents audit-faults machine-faults plugin-kill topic-names test-opensearch
+  redrive crash dlq-ui-team chaos-runs restart incidents audit-faults machine-faults plugin-kill topic-names test-opensearch
 RUNS ?= 100
 
 ##@ Long runs: traffic and rules
@@ -98,7 +98,7 @@ chaos-fixtures: ## check: run the pytest and JUnit examples of "chaos serve" wit
 	E2E_ALL_EXAMPLES=1 go test -v -count 1 -timeout 60m -run TestChaosServe ./e2e
 
 ##@ Long runs: dead letters and disks
-.PHONY: crash redrive retries machine-faults long-outage memory-limit
+.PHONY: dlq-ui-team crash redrive retries machine-faults long-outage memory-limit
 
 BROKER ?= kfake
 crash.release = RUNS=30
@@ -108,6 +108,9 @@ crash: ## check: kill ackproxy RUNS times (100), look for missing dead letters, 
 retries: ## check: take Java, Spring and librdkafka through an outage of five minutes with kills, and simulate a year of rounds (35 minutes)
 	.ci/once go test -tags frameworks -v -count 1 -timeout 40m -run TestJobsOutlastAnOutage ./e2e/retries
 	.ci/once go test -tags simulation -v -count 1 -timeout 60m -run TestJobsFinishOnce ./policy/dlq/redrive
+
+dlq-ui-team: ## check: correct and replay jobs in a browser, on Kafka with ACLs, by the link and behind oauth2-proxy and Keycloak (3 minutes)
+	go test -tags logins -count 1 -timeout 30m -v -run TestDLQOnRealServers ./e2e/page
 
 redrive.release = RUNS=40 FREEZES=12
 redrive: FREEZES = 30
@@ -228,6 +231,7 @@ k8s-pods: ## check: test real pods with kubelet, containerd and runc, with RUNS 
 	.ci/once unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestRolloutAfterResume ./e2e/k8s/node
 	.ci/once unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestChaosInPods ./e2e/k8s/node
 	.ci/once unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestPluginInPods ./e2e/k8s/node
+	.ci/once unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestPageInPods ./e2e/k8s/node
 	.ci/once unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestTeamsInPods ./e2e/k8s/node
 	.ci/once unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestStrimziInPods ./e2e/k8s/node
 	.ci/once unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestRetryInPods ./e2e/k8s/node
@@ -239,6 +243,7 @@ k8s-plugin: ## trial: the tests of k8s-pods for "kubectl ackproxy", retries and 
 	go test -tags k8s -count 1 -run TestDownloads ./e2e/k8s/node
 	.ci/tool -n helm
 	unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestPluginInPods ./e2e/k8s/node
+	unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestPageInPods ./e2e/k8s/node
 	unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestTeamsInPods ./e2e/k8s/node
 	unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestStrimziInPods ./e2e/k8s/node
 	unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestRetryInPods ./e2e/k8s/node

@@ -54,7 +54,7 @@ func Install(ctx context.Context) (string, error) {
 type Options struct {
 	Dir           string        // for its data and its log; the caller keeps it
 	Host          string        // an address of this machine, at which it listens
-	IssuerCA      string        // file with the CA of the issuer of client assertions
+	IssuerCA      string        // file with the CA of the issuer of client assertions; may be empty
 	TokenLifetime time.Duration // of access tokens
 }
 
@@ -118,7 +118,10 @@ func (s *Server) Restart(ctx context.Context) error {
 	defer log.Close() // the child has its own descriptor
 
 	args := []string{"start", "--optimized", "--cache=local", "--http-enabled=true", "--hostname=" + s.URL,
-		"--http-host=" + s.Host, fmt.Sprint("--http-port=", s.port), "--truststore-paths=" + s.IssuerCA}
+		"--http-host=" + s.Host, fmt.Sprint("--http-port=", s.port)}
+	if s.IssuerCA != "" {
+		args = append(args, "--truststore-paths="+s.IssuerCA)
+	}
 	env := []string{"KC_BOOTSTRAP_ADMIN_USERNAME=" + AdminUser, "KC_BOOTSTRAP_ADMIN_PASSWORD=" + AdminPassword,
 		"JAVA_OPTS=-Xmx600m -XX:TieredStopAtLevel=1 -XX:+UseSerialGC"}
 	s.process, err = kafka.Start(filepath.Join(s.Bin(), "kc.sh"), args, kafka.ProcessOptions{Output: log, Env: env})
@@ -160,6 +163,25 @@ var AudienceMapper = Object{"name": "kafka", "protocol": "openid-connect", "prot
 // AddClient creates a client.
 func (s *Server) AddClient(ctx context.Context, client Object) error {
 	return s.post(ctx, "/kafka/clients", client)
+}
+
+// AddGroup creates a group of users.
+func (s *Server) AddGroup(ctx context.Context, name string) error {
+	return s.post(ctx, "/kafka/groups", Object{"name": name})
+}
+
+// AddUser creates a user, who logs in with a verified e-mail address.
+func (s *Server) AddUser(ctx context.Context, email, password string, groups ...string) error {
+	return s.post(ctx, "/kafka/users", Object{
+		"username": email, "email": email, "emailVerified": true, "enabled": true, "groups": groups,
+		"firstName": "Test", "lastName": "User", // or Keycloak asks for them
+		"credentials": []Object{{"type": "password", "value": password}},
+	})
+}
+
+// EndSessions logs all users out.
+func (s *Server) EndSessions(ctx context.Context) error {
+	return s.post(ctx, "/kafka/logout-all", Object{})
 }
 
 // WithOAuthListener returns options for brokers whose listener validates the realm's tokens. listener is in lower case.

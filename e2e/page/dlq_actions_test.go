@@ -75,21 +75,14 @@ func TestDLQEdit(t *testing.T) {
 	dead.Source.Value = encodeOrder(schema, 48_213, "0115")
 	s.write(dead)
 	ctx := browserForOutages(t, s.serveBehindLogin("support@example.com", "--allow-edit").address+"#letter="+shopDLQ+"/0/0")
-	retype := func(old, text string) {
-		run(t, ctx, fmt.Sprintf(`{
-			const editor = document.querySelector('#editor'), at = editor.value.indexOf(%q);
-			editor.setSelectionRange(at, at + %d);
-		}`, old, len(old)))
-		do(t, ctx, chromedp.KeyEvent(text))
-	}
 
 	click(t, ctx, ".title", "Edit and replay")
-	retype("0115", "10115")
-	retype("postcode", "zip")
+	retype(t, ctx, "0115", "10115")
+	retype(t, ctx, "postcode", "zip")
 	click(t, ctx, ".editor", "Review")
 	awaitText(t, ctx, ".editor .refusal", `cannot be used.*(zip|postcode)`)
 	checkPhone(t, ctx, "edit")
-	retype("zip", "postcode")
+	retype(t, ctx, "zip", "postcode")
 	click(t, ctx, ".editor", "Review")
 	awaitText(t, ctx, "dialog", "This will send 1 job")
 	awaitText(t, ctx, "dialog del", `^"postcode": "0115",$`)

@@ -23,13 +23,17 @@ const orderSchema = `{"type": "record", "name": "Order", "namespace": "shop", "f
 const ledgerEntry int64 = 1<<53 + 1
 
 func encodeOrder(schema registrytest.Avro, number int, postcode string) []byte {
-	return schema.Encode(map[string]any{
+	return schema.Encode(newOrder(number, postcode))
+}
+
+func newOrder(number int, postcode string) map[string]any {
+	return map[string]any{
 		"order":        int32(number),
 		"customer":     map[string]any{"id": fmt.Sprint("cus_", 1000+number%97)},
 		"postcode":     postcode,
 		"ledger_entry": ledgerEntry,
 		"payment":      map[string]any{"shop.Refund": map[string]any{"cents": int32(4990)}},
-	})
+	}
 }
 
 // writeBadDay writes the dead letters of a day: 212 open, 3 unconfirmed and 12 scheduled ones, in five causes.

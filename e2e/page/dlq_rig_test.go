@@ -255,6 +255,16 @@ func search(t *testing.T, ctx context.Context, text string) {
 	awaitText(t, ctx, "h1", regexp.QuoteMeta(text))
 }
 
+// retype replaces a text in the editor.
+func retype(t *testing.T, ctx context.Context, old, text string) {
+	t.Helper()
+	run(t, ctx, fmt.Sprintf(`{
+		const editor = document.querySelector('#editor'), at = editor.value.indexOf(%q);
+		editor.setSelectionRange(at, at + %d);
+	}`, old, len(old)))
+	do(t, ctx, chromedp.KeyEvent(text))
+}
+
 // newTab opens another tab of the same browser.
 func newTab(t *testing.T, ctx context.Context, address string) (tab context.Context, closeTab func()) {
 	t.Helper()
