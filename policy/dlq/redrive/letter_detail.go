@@ -238,6 +238,22 @@ func (v *LetterView) findLetterOfCopy(c Copy, original *deadLetter) *ListedLette
 	return new(slices.MaxFunc(found, func(a, b ListedLetter) int { return rank(a) - rank(b) }))
 }
 
+// ReadEditedValue returns the value of a copy that a replay has edited, or nil if it cannot be read. It returns no other
+// record, because anyone who can write to the history chooses the place of a copy.
+func (x *LetterIndex) ReadEditedValue(ctx context.Context, c Copy) []byte {
+	topic, err := x.follower.client.Describe(ctx, c.Topic)
+	if err != nil || c.Partition < 0 || int(c.Partition) >= len(topic.Leaders) || c.Offset < 0 {
+		return nil
+	}
+
+	records, _ := newReadCommittedCursor(x.follower.client, topic, c.Partition, c.Offset, c.Offset+1).Read(ctx)
+	isMark := func(h kgo.RecordHeader) bool { return h.Key == letter.HeaderEditedBy }
+	if len(records) == 0 || !slices.ContainsFunc(records[0].Headers, isMark) {
+		return nil
+	}
+	return records[0].Value
+}
+
 // HasPassed reports whether a share group has ended all deliveries of a copy. isKnown is false if the brokers do not
 // tell. A dead letter of that copy is only in a view that was read later.
 func (x *LetterIndex) HasPassed(ctx context.Context, group string, c Copy) (hasPassed, isKnown bool) {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"hash/maphash"
 	"maps"
+	"math/bits"
 	"slices"
 
 	"github.com/ackproxy/ackproxy/policy/dlq/internal/history"
@@ -70,13 +71,28 @@ func (s Selection) where(keeps func(urgency) bool) Selection {
 	return s
 }
 
+// FailureCounter returns a function that counts the dead letters whose copy has failed in a later view. Unlike the
+// selection, it keeps no view in memory.
+func (s Selection) FailureCounter() func(*LetterView) int {
+	selected := s.asSet()
+	return func(later *LetterView) (count int) {
+		for i := range min(len(selected), len(later.failedAgain)) {
+			count += bits.OnesCount64(selected[i] & later.failedAgain[i])
+		}
+		return count
+	}
+}
+
+func (s Selection) asSet() (set letterSet) {
+	for _, number := range s.numbers {
+		set.add(number)
+	}
+	return set
+}
+
 // LeftOut returns the dead letters that are not in the result of NotClosed or PlainlyOpen.
 func (s Selection) LeftOut(taken Selection) (skips []Skip) {
-	isTaken := letterSet{}
-	for _, number := range taken.numbers {
-		isTaken.add(number)
-	}
-
+	isTaken := taken.asSet()
 	for _, number := range s.numbers {
 		if isTaken.has(number) {
 			continue

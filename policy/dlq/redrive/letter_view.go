@@ -21,12 +21,13 @@ type LetterView struct {
 	ChartStart time.Time
 	ChartStep  time.Duration
 
-	validUntil time.Time // then time alone changes it
-	letters    letterLog
-	places     []dlqPartition
-	numbers    [][]uint32 // as in LetterIndex
-	urgencies  []urgency8 // by the number of a dead letter
-	listed     []uint32   // the newest first
+	validUntil  time.Time // then time alone changes it
+	letters     letterLog
+	places      []dlqPartition
+	numbers     [][]uint32 // as in LetterIndex
+	urgencies   []urgency8 // by the number of a dead letter
+	listed      []uint32   // the newest first
+	failedAgain letterSet  // those that are replayed, and whose copy has a dead letter
 }
 
 // urgency8 is an urgency in one byte.
@@ -66,6 +67,7 @@ type ListedLetter struct {
 	Time         time.Time
 	State        string
 	AcceptedLate bool
+	FailedAgain  bool // it is replayed, and its copy has a dead letter
 	Rounds       int
 	HasPayload   bool
 
@@ -156,6 +158,7 @@ func (v *LetterView) describe(number uint32) ListedLetter {
 		Time:         timeFromHistory(entry.failedAtMs),
 		State:        v.urgencyAt(number).state(),
 		AcceptedLate: v.urgencyAt(number) == urgencyAcceptedLate,
+		FailedAgain:  v.failedAgain.has(number),
 		Rounds:       int(entry.rounds),
 		HasPayload:   entry.payloadRank > 0,
 		number:       number,

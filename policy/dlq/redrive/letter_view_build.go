@@ -118,6 +118,9 @@ func (b *viewBuilder) judgeAll(all []sortedLetter) {
 			entry := b.letters.at(l.number)
 			dead := c.judge(entry.failure)
 			b.urgencies[l.number] = urgency8(c.urgencyOf(&dead))
+			if len(dead.replayedTo) > 0 && b.hasLetterOfCopy(all, &dead) {
+				b.failedAgain.add(l.number)
+			}
 			if dead.isClosed() && entry.isInScheduledTopic {
 				c.schedule.forget(&dead)
 			} else if !dead.isClosed() && dead.round != (round{}) {
@@ -132,6 +135,14 @@ func (b *viewBuilder) judgeAll(all []sortedLetter) {
 			b.index.awaitTurn()
 		}
 	}
+}
+
+func (b *viewBuilder) hasLetterOfCopy(all []sortedLetter, dead *deadLetter) bool {
+	return slices.ContainsFunc(b.index.inspector.findCopies(dead), func(c Copy) bool {
+		key := int64(hashSiblings(dead.Group, c.Topic, c.Partition, c.Offset))
+		_, found := slices.BinarySearchFunc(all, key, func(l sortedLetter, key int64) int { return cmp.Compare(l.key, key) })
+		return found
+	})
 }
 
 // learnLastFailures tells the catalog the deliveries of one record, since those of all would take much memory. The

@@ -91,7 +91,7 @@ func (a *actions) prepare(ctx context.Context, user string, request prepareReque
 	a.all = append(a.all, tracked)
 	a.forgetOld()
 	a.startStep(tracked, step{isCheck: true, user: user})
-	return new(tracked.action), nil
+	return a.describe(tracked), nil
 }
 
 func (a *actions) show(_ context.Context, _ string, request actionRequest) (*action, error) {
@@ -102,7 +102,7 @@ func (a *actions) show(_ context.Context, _ string, request actionRequest) (*act
 	if err != nil {
 		return nil, err
 	}
-	return new(tracked.action), nil
+	return a.describe(tracked), nil
 }
 
 // start does nothing the second time.
@@ -115,7 +115,7 @@ func (a *actions) start(_ context.Context, user string, request actionRequest) (
 		return nil, err
 	}
 	if !tracked.StartedAt.IsZero() {
-		return new(tracked.action), nil
+		return a.describe(tracked), nil
 	}
 	note := strings.TrimSpace(request.Note)
 	if err := a.checkStart(tracked, user, note); err != nil {
@@ -134,7 +134,7 @@ func (a *actions) start(_ context.Context, user string, request actionRequest) (
 	}
 	a.server.Log.Info().Str("action", tracked.Kind).Str("user", user).Int64("jobs", tracked.Progress.Total).Msg("started")
 	a.startStep(tracked, step{user: user, note: note})
-	return new(tracked.action), nil
+	return a.describe(tracked), nil
 }
 
 func (a *actions) checkStart(tracked *trackedAction, user, note string) error {
@@ -177,7 +177,19 @@ func (a *actions) stop(_ context.Context, user string, request actionRequest) (*
 		tracked.Phase = phaseStopping
 		a.server.Log.Info().Str("action", tracked.Kind).Str("user", user).Msg("asked to stop")
 	}
-	return new(tracked.action), nil
+	return a.describe(tracked), nil
+}
+
+// describe adds what has become of the jobs since.
+func (a *actions) describe(tracked *trackedAction) *action {
+	described := tracked.action
+	if described.countFailures == nil {
+		return &described
+	}
+	if failed := min(described.countFailures(a.server.index.View()), described.Count); failed > 0 {
+		described.Warnings = append([]string{describeFailedAgain(failed)}, described.Warnings...)
+	}
+	return &described
 }
 
 func (a *actions) find(id string) (*trackedAction, error) {
@@ -216,7 +228,7 @@ func (a *actions) listStarted() []action {
 	started := []action{}
 	for _, tracked := range a.all {
 		if !tracked.StartedAt.IsZero() {
-			listed := tracked.action
+			listed := *a.describe(tracked)
 			listed.Edit = nil
 			started = append(started, listed)
 		}

@@ -115,6 +115,21 @@ func TestStoppedReplayCanBeContinued(t *testing.T) {
 	}
 }
 
+func TestReplaySaysWhichJobsHaveFailedAgain(t *testing.T) {
+	r := newRig(t)
+	ended := r.act(all(kindReplay, r.put(r.letters(0, 2)...).Seen), "", 2)
+	if len(ended.Warnings) > 0 {
+		t.Errorf("got %q, want no warning yet", ended.Warnings)
+	}
+
+	r.put(r.letter(5, func(l *letter.Letter) { l.Offset = 1 })) // the copy of order-1
+	warnings := get[action](r, "action/show", actionRequest{ID: ended.ID}).Warnings
+	closed := get[lettersResult](r, "letters", lettersRequest{State: "closed"}).Letters
+	if len(warnings) != 1 || !strings.HasPrefix(warnings[0], "1 job has failed again") || !closed[0].FailedAgain || closed[1].FailedAgain {
+		t.Errorf("got %q and %+v, want only order-1 failed again", warnings, closed)
+	}
+}
+
 func TestCancelledActionCannotStart(t *testing.T) {
 	r := newRig(t)
 	r.put(r.letter(0))
@@ -149,6 +164,10 @@ func TestEdit(t *testing.T) {
 	get[action](r, "action/start", actionRequest{ID: late.ID})
 	if ended := r.await(late.ID); ended.Count != 0 || !slices.Contains(ended.Warnings, "Your corrected value was not sent.") {
 		t.Errorf("got %+v, want the later edit not sent", ended)
+	}
+
+	if corrected := get[letterResult](r, "letter", letterRequest{ID: "dlq.orders/0/0"}).Corrected; !strings.Contains(corrected.Text, "10115") {
+		t.Errorf("got %+v, want the value that was sent", corrected)
 	}
 
 	r.client.AddConsumePartitions(map[string]map[int32]kgo.Offset{"orders": {0: kgo.NewOffset().AtStart()}})

@@ -107,6 +107,7 @@ type letterRow struct {
 	Time         time.Time `json:"time,omitzero"`
 	State        string    `json:"state"` // open, unconfirmed, scheduled, replayed, discarded or accepted
 	AcceptedLate bool      `json:"accepted_late"`
+	FailedAgain  bool      `json:"failed_again"` // it is replayed, and its copy has a dead letter
 	Rounds       int       `json:"rounds"`
 	HasPayload   bool      `json:"has_payload"`
 	Preview      *preview  `json:"preview,omitempty"` // missing if the brokers have not given the record
@@ -126,7 +127,8 @@ type letterRequest struct {
 
 type letterResult struct {
 	letterRow
-	StateText string `json:"state_text"` // what the state means for this job
+	StateText string `json:"state_text"`         // what the state means for this job
+	NoRetry   string `json:"no_retry,omitempty"` // why it gets no round, for an administrator
 	Message   string `json:"message"`
 	Source    string `json:"source"` // the record that has failed, as TOPIC/PARTITION/OFFSET; may be empty
 
@@ -140,6 +142,8 @@ type letterResult struct {
 	Key     shownData     `json:"key"`
 	Value   shownData     `json:"value"`
 	Headers []shownHeader `json:"headers"`
+	// Corrected is the value that an edit has sent, if it can still be read.
+	Corrected *shownData `json:"corrected,omitempty"`
 	// NotEditable says why the value cannot be edited. It is empty if it can.
 	NotEditable string `json:"not_editable,omitempty"`
 
@@ -227,6 +231,8 @@ type action struct {
 	Technical []string `json:"technical,omitempty"`
 	// Edit is only in the responses about this action.
 	Edit *valueEdit `json:"edit,omitempty"`
+
+	countFailures func(*redrive.LetterView) int // set once a replay has ended
 }
 
 type skippedJobs struct {

@@ -63,6 +63,7 @@ func (s *Server) showLetter(ctx context.Context, _ string, request letterRequest
 		letterRow: newLetterRow(&detail.Listed),
 		StateText: describeState(&detail),
 		Message:   cutText(describeMessage(detail.Message), maxMessageBytes),
+		NoRetry:   cutLine(detail.NoRetry),
 		Member:    cutLine(detail.Member),
 		ClientID:  cutLine(detail.ClientID),
 		Principal: cutLine(detail.Principal),
@@ -97,6 +98,15 @@ func (s *Server) addPayload(ctx context.Context, result *letterResult, detail *r
 	result.Key = showData(payload.Key, s.Decoder.Decode(ctx, payload.Key), maxKeyBytes)
 	result.Value = showData(payload.Value, s.Decoder.Decode(ctx, payload.Value), serde.MaxShownBytes)
 	result.NotEditable = explainNotEditable(detail, result.Value)
+
+	for _, outcome := range detail.Outcomes {
+		if !detail.Edited || result.Corrected != nil {
+			break
+		}
+		if value := s.index.ReadEditedValue(ctx, outcome.Copy); value != nil {
+			result.Corrected = new(showData(value, s.Decoder.Decode(ctx, value), serde.MaxShownBytes))
+		}
+	}
 
 	result.Headers = []shownHeader{}
 	for _, h := range payload.Headers[:min(len(payload.Headers), maxHeaders)] {
@@ -192,7 +202,7 @@ func (s *Server) describeCopy(ctx context.Context, view *redrive.LetterView, gro
 		state.Text = "Checking whether the job has failed again."
 	default:
 		state.State = "done"
-		state.Text = "The group is done with the job, and no new dead letter has come."
+		state.Text = "The group is done with the job. Its worker has reported no failure, so the job has most likely succeeded."
 	}
 	return state
 }

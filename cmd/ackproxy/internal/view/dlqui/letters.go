@@ -110,6 +110,7 @@ func newLetterRow(l *redrive.ListedLetter) letterRow {
 		Time:         l.Time,
 		State:        l.State,
 		AcceptedLate: l.AcceptedLate,
+		FailedAgain:  l.FailedAgain,
 		Rounds:       l.Rounds,
 		HasPayload:   l.HasPayload,
 	}

@@ -112,6 +112,11 @@ func describeReplay(outcome *redrive.ReplayOutcome, isCheck, isComplete bool) ac
 	return result
 }
 
+func describeFailedAgain(count int) string {
+	return fmt.Sprintf("%s %s failed again so far, and %s.", countJobs(count), english.OneOrMany(count, "has", "have"),
+		english.OneOrMany(count, "has a new dead letter", "have new dead letters"))
+}
+
 const closedMeanwhileText = "The job was replayed, discarded, finished or scheduled in the meantime, or its dead letter has expired."
 
 func describeSkip(skip redrive.Skip, facts replayFacts) skippedJobs {
@@ -145,7 +150,7 @@ func describeDiscard(sum redrive.DiscardResult, taken redrive.RecordCounts, isCh
 	case isCheck:
 		result.Summary = fmt.Sprintf("This will discard %s, so that %s not run again.", countJobs(result.Count),
 			english.OneOrMany(result.Count, "it does", "they do"))
-		result.Details = append(result.Details, "Nothing is deleted, but only an administrator can replay a discarded job.")
+		result.Details = append(result.Details, "Nothing is deleted, but this page cannot replay a discarded job.")
 	default:
 		result.Summary = fmt.Sprintf("Discarded %s.", countJobs(result.Count))
 	}

@@ -56,14 +56,14 @@ func describeState(l *redrive.LetterDetail) string {
 		return "The worker has finished the job, but said so too late for Kafka. Most likely, it needs no replay."
 	case l.IsOpen() && l.AwaitsGroup:
 		return "The job's next try is overdue, because its group is stopped, paused or behind. It goes on by itself afterwards."
-	case l.IsOpen() && l.NoRetry != "":
-		return fmt.Sprintf("The job is not tried again by itself (%s). Somebody must replay or discard it.", cutLine(l.NoRetry))
 	case l.IsOpen():
 		return "The job has failed, and is not tried again by itself. Somebody must replay or discard it."
 	case l.IsUnconfirmed():
 		return unconfirmedTexts[l.UnconfirmedCause]
 	case l.IsScheduled():
-		return "The job will be tried again by itself. Nobody needs to do anything."
+		return "The job will be tried again by itself."
+	case l.Listed.FailedAgain:
+		return "The job has run again, and has failed again. Its history links to the new dead letter."
 	case l.ReplayedBy == redrive.SchedulerUser:
 		return "The job was tried again by itself."
 	case l.ReturnedTo != "":

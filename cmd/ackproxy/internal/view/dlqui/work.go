@@ -159,6 +159,13 @@ func (w *replayWork) do(ctx context.Context, current step) (action, error) {
 	if current.isCheck && outcome.Replayed > 0 {
 		result.Warnings = slices.Concat(w.warnings, result.Warnings)
 	}
+	if current.isCheck && outcome.Replayed > 0 && o.EditValue == nil {
+		result.Details = append(result.Details, "A replay changes nothing in a job. Unless the cause is fixed, it fails again.")
+	}
+	if !current.isCheck && outcome.Replayed > 0 {
+		result.Details = append(result.Details, "Sent does not mean finished: the dead letter of each job says what becomes of it.")
+		result.countFailures = w.letters.FailureCounter()
+	}
 	result.Skips = append(result.Skips, describeLeftOut(w.chosen.LeftOut(w.letters))...)
 	return result, err
 }

@@ -199,9 +199,10 @@ export class ActionDialog {
     clearTimeout(this.#timer);
     const { action } = flow;
     const isOver = action && ['done', 'stopped', 'failed'].includes(action.phase);
-    if (!flow.id || isOver || document.hidden) return;
+    const mayFailAgain = action?.kind === 'replay' && action.count > 0;
+    if (!flow.id || (isOver && !mayFailAgain) || document.hidden) return;
 
-    const isIdle = flow.pollError || action?.phase === 'ready';
+    const isIdle = isOver || flow.pollError || action?.phase === 'ready';
     this.#timer = window.setTimeout(() => this.#poll(flow), isIdle ? IDLE_POLL_MS : BUSY_POLL_MS);
   }
 

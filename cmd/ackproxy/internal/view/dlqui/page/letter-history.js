@@ -51,7 +51,7 @@ function drawEvent(event) {
   return h('li.step',
     h('p', h('b', event.edited ? 'Edited and replayed' : EVENT_NAMES[event.kind]), byUser(event.user)),
     drawTime(event.time),
-    event.target && h('p.quiet', 'Sent to ', foreign(event.target), event.edited && '. This page shows the original value.'),
+    event.target && h('p.quiet', 'Sent to ', foreign(event.target)),
     event.note && h('blockquote', foreign(event.note)));
 }
 

@@ -104,9 +104,11 @@ function drawPayload(letter, subject, context) {
   }
 
   const whyNoEdit = context.status.can_edit && !isClosed(letter) && letter.not_editable;
+  const { corrected } = letter;
   return [
+    ...corrected ? [h('section.panel', { key: 'corrected', id: 'corrected' }, drawDataHeading('Corrected value', corrected), drawData(corrected))] : [],
     h('section.panel', { key: 'value', id: 'value' },
-      drawDataHeading('Value', letter.value),
+      drawDataHeading(letter.events.some(event => event.edited) ? 'Original value' : 'Value', letter.value),
       isEditing(letter.id) ? drawEditor(letter, subject, context) : drawData(letter.value),
       whyNoEdit && h('p.quiet', `It cannot be edited. ${whyNoEdit}`)),
     h('section.panel', { key: 'key', id: 'key' }, drawDataHeading('Key', letter.key), drawData(letter.key)),
@@ -160,7 +162,8 @@ function drawFacts(letter) {
     ['Worker', letter.client_id || letter.member || 'Not known'],
     ['Attempts', letter.attempts > 0 ? number(letter.attempts) : 'Not known'],
     ['Retry rounds', letter.rounds > 0 ? number(letter.rounds) : 'None'],
-    ['Times failed', letter.hops > 1 ? number(letter.hops) : ''],
+    ['Earlier replays', letter.hops > 1 ? number(letter.hops - 1) : ''],
+    ['Why no retry', letter.no_retry ?? ''],
     ['Next try', letter.due ? moment(letter.due) : ''],
     ['Worker’s id', letter.client_id ? letter.member : ''],
     ['Worker’s login', letter.principal],

@@ -56,6 +56,8 @@ export function isClosed(letter) {
  * @returns {HTMLElement}
  */
 export function stateBadge(letter) {
+  if (letter.failed_again) return h('span.badge.is-failed-again', 'Replayed, failed again');
+
   const name = STATE_NAMES[letter.state] ?? letter.state;
   const isLate = letter.accepted_late && letter.state === 'open';
   return h(`span.badge.is-${letter.state}`, isLate ? `${name}, finished late` : name);

@@ -24,7 +24,7 @@ export interface Query { cause: string; state: string; search: string; seen?: nu
 
 export interface LetterRow {
   id: string; group: string; topic: string; reason: string; time?: string; state: string; accepted_late: boolean;
-  rounds: number; has_payload: boolean; preview?: { key: string; value: string; message: string };
+  failed_again: boolean; rounds: number; has_payload: boolean; preview?: { key: string; value: string; message: string };
 }
 
 export interface LettersResult {
@@ -39,7 +39,8 @@ export interface CopyState { place: string; state: string; text: string; failed_
 export interface LetterResult extends LetterRow {
   state_text: string; message: string; source: string; member: string; client_id: string; principal: string;
   attempts: number; hops: number; due?: string; key: ShownData; value: ShownData; headers: { name: string; value: ShownData }[];
-  not_editable?: string; job_rounds: LetterRow[]; events: LetterEvent[]; copies: CopyState[];
+  corrected?: ShownData; no_retry?: string; not_editable?: string;
+  job_rounds: LetterRow[]; events: LetterEvent[]; copies: CopyState[];
 }
 
 export type ActionKind = 'replay' | 'discard';
