@@ -109,7 +109,7 @@ retries: ## check: take Java, Spring and librdkafka through an outage of five mi
 	.ci/once go test -tags frameworks -v -count 1 -timeout 40m -run TestJobsOutlastAnOutage ./e2e/retries
 	.ci/once go test -tags simulation -v -count 1 -timeout 60m -run TestJobsFinishOnce ./policy/dlq/redrive
 
-dlq-ui-team: ## check: correct and replay jobs in a browser, on Kafka with ACLs, by the link and behind oauth2-proxy and Keycloak (3 minutes)
+dlq-ui-team: ## check: correct and replay jobs in a browser, on Kafka with ACLs, by the link and behind oauth2-proxy and Keycloak (5 minutes)
 	go test -tags logins -count 1 -timeout 30m -v -run TestDLQOnRealServers ./e2e/page
 
 redrive.release = RUNS=40 FREEZES=12
