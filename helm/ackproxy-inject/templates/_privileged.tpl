@@ -105,7 +105,9 @@ root, and cluster: the connection that replaces theirs.
 {{- define "inject.operatorPolicy" -}}
 {{- $dlqValues := (.root.Values.deadLetters).config | default dict }}
 {{- $dlq := include "inject.routing" (dict "root" .root "cluster" .user.cluster) | fromJson }}
-{{- if or $dlq ($dlqValues.cluster).bootstrap .user.files (hasKey .user.cluster "tls") .user.cluster.sasl }}
+{{- /* The operator's cluster may be that of the audit topic alone. */}}
+{{- $hasOwnLogin := and (ne .user.at "operator") (or (hasKey .user.cluster "tls") .user.cluster.sasl) }}
+{{- if or $dlq ($dlqValues.cluster).bootstrap .user.files $hasOwnLogin }}
 {{- $_ := set $dlq "cluster" (merge (pick ($dlqValues.cluster | default dict) "bootstrap") (deepCopy .user.cluster)) }}
 {{- end }}
 {{- /* Retries stay in one cluster, whatever the upstream of this pod is. */}}

@@ -62,6 +62,11 @@ var (
 	ErrBinary     = errors.New("the data is neither text nor in Confluent's wire format")
 )
 
+// HidesByteOrderMark reports whether the data of a Decoded begins with one, and its Text does not.
+func (d Decoded) HidesByteOrderMark(data []byte) bool {
+	return d.Format == FormatJSON && len(trimBOM(data)) < len(data)
+}
+
 // Decoder decodes keys and values. It is safe for concurrent use. A nil Decoder has no schema registry.
 type Decoder struct {
 	schemas     *schemaCache

@@ -166,6 +166,7 @@ func (r *redriver) countReplayed(c *candidate) {
 	r.result.Redriven++
 	r.result.To[dead.source.Target]++
 	addGroups(&r.result.OtherGroups, dead.source.Target, c.repeatingGroups)
+	addGroups(&r.result.AlsoFailedGroups, dead.source.Target, r.findUnselectedGroups(c))
 	if dead.acceptedLate {
 		r.result.AcceptedLate++
 	}

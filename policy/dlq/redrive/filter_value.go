@@ -1,6 +1,7 @@
 package redrive
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/internal/kafka/serde"
+	"github.com/ackproxy/ackproxy/policy/dlq/letter"
 )
 
 // This file has the conditions on a record's value, which is decoded for them.
@@ -28,8 +30,9 @@ type ValueDecoder interface {
 // Undecodable counts the failed records that a filter might have selected, if it could have decoded their values.
 type Undecodable struct {
 	Records   int
-	NotClosed int   // the part of Records that is open, unconfirmed or scheduled
-	Cause     error // for the first of them
+	NotClosed int          // the part of Records that is open, unconfirmed or scheduled
+	First     letter.Place // the source record of one of them; one that is not closed, if there is any
+	Cause     error        // for First
 }
 
 // valueReader is shared by the copies of a Filter.
@@ -38,8 +41,10 @@ type valueReader struct {
 	decoder    ValueDecoder
 	otherTerms []filterTerm
 
-	isClosed map[uint64]bool // by siblingHash, for each undecodable value
-	cause    error
+	isClosed      map[uint64]bool // by siblingHash, for each undecodable value
+	cause         error
+	first         letter.Place
+	isFirstClosed bool
 }
 
 func newValueReader() *valueReader {
@@ -60,7 +65,7 @@ func (f Filter) Undecodable() Undecodable {
 		return Undecodable{}
 	}
 
-	count := Undecodable{Records: len(f.values.isClosed), Cause: f.values.cause}
+	count := Undecodable{Records: len(f.values.isClosed), First: f.values.first, Cause: f.values.cause}
 	for _, isClosed := range f.values.isClosed {
 		if !isClosed {
 			count.NotClosed++
@@ -116,12 +121,18 @@ func (v *valueReader) newMatcher(t filterTerm) (matcher, error) {
 	}, nil
 }
 
+// jsonStringUnescaper lets a pattern have a text as it is, and not as JSON writes it.
+var jsonStringUnescaper = strings.NewReplacer(`\\`, `\`, `\"`, `"`)
+
 func (v *valueReader) readTexts(value []byte, fieldPath []string) ([]string, error) {
 	if len(fieldPath) > 0 {
 		return v.decoder.Fields(v.ctx, value, fieldPath)
 	}
 	text, err := v.decoder.SearchText(v.ctx, value)
-	return []string{string(text)}, err
+	if bytes.IndexByte(text, '\\') < 0 {
+		return []string{string(text)}, err
+	}
+	return []string{string(text), jsonStringUnescaper.Replace(string(text))}, err
 }
 
 // countUndecodable checks the other conditions itself, because a command checks those on the state only later.
@@ -136,7 +147,9 @@ func (v *valueReader) countUndecodable(dead *deadLetter, now time.Time, cause er
 
 	wasClosed, isKnown := v.isClosed[dead.siblingHash()]
 	v.isClosed[dead.siblingHash()] = dead.isClosed() && (wasClosed || !isKnown)
-	if v.cause == nil {
+	if v.cause == nil || (v.isFirstClosed && !dead.isClosed()) {
 		v.cause = cause
+		v.first = letter.Place{Topic: dead.Topic, Partition: dead.Partition, Offset: dead.Offset}
+		v.isFirstClosed = dead.isClosed()
 	}
 }

@@ -257,7 +257,7 @@ func TestDetailFindsTheFailureOfACopy(t *testing.T) {
 func TestSearch(t *testing.T) {
 	inVirtualTime(t, func(r *virtualRig) {
 		put(r.t, r.client,
-			r.letterWith(48213, withValue(`{"customer":{"id":"cus_1019","name":"M\u00fcller"}}`)),
+			r.letterWith(48213, withValue(`{"customer":{"id":"cus_1019","name":"M\u00fcller","path":"C:\\tmp \"x\" Jose\u0301"}}`)),
 			r.letterWith(3, func(l *letter.Letter) { l.Source.Key = []byte("order-777") }),
 			r.letterWith(6, func(l *letter.Letter) { l.Source.Headers[0].Value = []byte("Acme") }),
 			r.letterWith(9, func(l *letter.Letter) { l.Message = "card declined" }),
@@ -269,6 +269,7 @@ func TestSearch(t *testing.T) {
 		for text, want := range map[string]string{
 			"CUS_1019": "[0]", "müller": "[0]", "777": "[1]", "acme": "[2]", "Declined": "[3]",
 			"value.customer.id=cus_1019": "[0]", "header.trace=A*": "[2]",
+			`"id": "cus_1019"`: "[0]", `C:\tmp "x"`: "[0]", "José": "[0]", "value.customer.id = cus_1019": "[0]",
 			"48213":          "[]", // only an offset
 			"value.id=other": "[]",
 		} {

@@ -1,14 +1,11 @@
 package redrive
 
 import (
-	"bytes"
 	"context"
 	"slices"
 	"strings"
 	"sync"
 	"time"
-	"unicode"
-	"unicode/utf8"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -22,7 +19,7 @@ import (
 type Search struct {
 	index   *LetterIndex
 	decoder ValueDecoder
-	text    foldedText
+	text    spellings
 	filter  Filter
 
 	mu   sync.Mutex
@@ -34,6 +31,7 @@ type SearchHits struct {
 	// Seen is that of the latest view that was searched to its end. IsComplete says that there is one.
 	Seen        uint32
 	IsComplete  bool
+	HasFilter   bool  // the text was also used as a filter
 	Done, Total int   // dead letters
 	Cause       error // why the first undecodable value was not searched
 
@@ -56,8 +54,8 @@ func (s *letterSet) add(number uint32) {
 
 // NewSearch returns a search that has found nothing yet. The text must not be empty.
 func (x *LetterIndex) NewSearch(text string, decoder ValueDecoder) *Search {
-	s := &Search{index: x, decoder: decoder, text: newFoldedText(text)}
-	if filter, err := ParseFilter([]string{text}); err == nil && !filter.NeedsHistory() {
+	s := &Search{index: x, decoder: decoder, text: newSpellings(text)}
+	if filter, err := ParseFilter([]string{strings.Replace(text, " = ", "=", 1)}); err == nil && !filter.NeedsHistory() {
 		s.filter = filter
 	}
 	return s
@@ -69,6 +67,7 @@ func (s *Search) Hits() *SearchHits {
 	defer s.mu.Unlock()
 
 	hits := s.hits
+	hits.HasFilter = len(s.filter.terms) > 0
 	hits.found = slices.Clone(hits.found)
 	hits.undecodable = slices.Clone(hits.undecodable)
 	hits.withoutPayload = slices.Clone(hits.withoutPayload)
@@ -216,52 +215,4 @@ func (c *searchChecker) isInHeaders(record *kgo.Record) bool {
 	payload := newPayload(record)
 	isInOwnValue := func(h policy.RecordHeader) bool { return c.text.isIn(h.Value) }
 	return c.text.isIn([]byte(payload.Message)) || slices.ContainsFunc(payload.Headers, isInOwnValue)
-}
-
-// foldedText is a text to find whatever its case. A regular expression would take fifty times as long.
-type foldedText struct {
-	text []byte
-	// A match has one of the anchors at anchorOffset: a part of the text that has no case, or else one letter.
-	anchors      [][]byte
-	anchorOffset int
-}
-
-func newFoldedText(text string) foldedText {
-	hasCase := func(r rune) bool { return unicode.SimpleFold(r) != r }
-	t := foldedText{text: []byte(text)}
-	longest := ""
-	for part := range strings.FieldsFuncSeq(text, hasCase) {
-		if len(part) > len(longest) {
-			longest = part
-		}
-	}
-
-	if isCommon := len(longest) <= 1 && longest != text; !isCommon {
-		t.anchors = [][]byte{[]byte(longest)}
-		t.anchorOffset = strings.Index(text, longest)
-		return t
-	}
-	t.anchorOffset = strings.IndexFunc(text, hasCase)
-	first, _ := utf8.DecodeRuneInString(text[t.anchorOffset:])
-	t.anchors = [][]byte{utf8.AppendRune(nil, unicode.ToLower(first)), utf8.AppendRune(nil, unicode.ToUpper(first))}
-	if !bytes.HasPrefix(t.text[t.anchorOffset:], t.anchors[0]) && !bytes.HasPrefix(t.text[t.anchorOffset:], t.anchors[1]) {
-		t.anchors = append(t.anchors, utf8.AppendRune(nil, first))
-	}
-	return t
-}
-
-func (t *foldedText) isIn(data []byte) bool {
-	for _, anchor := range t.anchors {
-		for from := 0; from+len(t.text) <= len(data); from++ {
-			found := bytes.Index(data[from+t.anchorOffset:], anchor)
-			if found < 0 {
-				break
-			}
-			from += found
-			if end := from + len(t.text); end <= len(data) && bytes.EqualFold(data[from:end], t.text) {
-				return true
-			}
-		}
-	}
-	return false
 }

@@ -119,13 +119,31 @@ func (r *redriver) findRepeatingGroups(dead *deadLetter, groupBits uint16) (repe
 		return nil
 	}
 
+	// The fullest dead letter of a record can be that of a group which has discarded or accepted it.
+	isWanted := !dead.isClosed() || r.needsReplay(dead)
 	for _, group := range r.readers.byTopic[dead.source.Target] {
-		hasFailed := group == dead.Group || groupBits&r.failedGroups.groupBit(dead.Topic, group) != 0
+		hasFailed := (group == dead.Group && isWanted) || groupBits&r.failedGroups.groupBit(dead.Topic, group) != 0
 		if _, readsSource := slices.BinarySearch(sourceReaders, group); readsSource && !hasFailed {
 			repeating = append(repeating, group)
 		}
 	}
 	return repeating
+}
+
+// findUnselectedGroups returns the groups whose open dead letters a replay closes, although the run has not selected them.
+func (r *redriver) findUnselectedGroups(c *candidate) (groups []string) {
+	state := r.index.states[c.key]
+	if state.groupBits == state.selectedGroupBits {
+		return nil
+	}
+
+	served := r.findServedGroups(c.dead)
+	for i, group := range r.failedGroups[c.dead.Topic] {
+		if (state.groupBits&^state.selectedGroupBits)&(1<<i) != 0 && served.Covers(group) {
+			groups = append(groups, group)
+		}
+	}
+	return groups
 }
 
 // findServedGroups returns the groups whose dead letters a replay closes. Another topic than the source serves only the

@@ -20,6 +20,28 @@ func commitOffset(t *testing.T, client *kgo.Client, group, topic string) {
 	}
 }
 
+// The dead letter that a run sends is the first of its record, whichever group has it.
+func TestGroupThatHasDiscardedAJobDoesNotGetItAgain(t *testing.T) {
+	for _, order := range [][]string{{"mail", "billing"}, {"billing", "mail"}} {
+		t.Run(order[0]+" first", func(t *testing.T) {
+			inVirtualTime(t, func(r *virtualRig) {
+				for _, group := range order {
+					commitOffset(r.t, r.client, group, "orders")
+					inGroup := func(l *letter.Letter) { l.Group = group }
+					put(r.t, r.client, r.letterWith(0, inGroup), r.letterWith(3, inGroup))
+				}
+				r.discard("group=mail", "offset=3")
+
+				result, err := Run(r.t.Context(), r.options("group=billing"))
+				repeating, alsoFailed := result.RepeatingGroups["orders"], result.AlsoFailedGroups["orders"]
+				if err != nil || result.Redriven != 1 || strings.Join(repeating, " ") != "mail" || strings.Join(alsoFailed, " ") != "mail" {
+					r.t.Errorf("got %+v, %v; want offset 0 replayed also for mail, and offset 3 skipped for mail", result, err)
+				}
+			})
+		})
+	}
+}
+
 func TestRedriveChecksWhoReceivesTheRecord(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {

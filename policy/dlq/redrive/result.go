@@ -30,7 +30,9 @@ type Result struct {
 	RedrivenScheduled int64 `json:"redriven_scheduled,omitempty"`
 	// OtherGroups has, by topic, the groups that receive a replayed record although they did not reject it.
 	OtherGroups map[string][]string `json:"other_groups,omitempty"`
-	Warnings    []string            `json:"warnings,omitempty"` // what the run could not check or remember
+	// AlsoFailedGroups has, by topic, the groups that receive one whose open dead letter the run has not selected.
+	AlsoFailedGroups map[string][]string `json:"also_failed_groups,omitempty"`
+	Warnings         []string            `json:"warnings,omitempty"` // what the run could not check or remember
 	// ShareGroups has the share groups that would receive the records of a dry run, as far as they are known.
 	ShareGroups []string `json:"share_groups,omitempty"`
 	// Unpaced has the share groups that could not set the pace, each with the cause: stopped, paused, behind or
@@ -134,6 +136,7 @@ func (r *Result) forNextAttempt() Result {
 		next.To = r.To
 		next.AcceptedLate = r.AcceptedLate
 		next.OtherGroups = r.OtherGroups
+		next.AlsoFailedGroups = r.AlsoFailedGroups
 	}
 	return next
 }

@@ -78,7 +78,7 @@ func (f *dlqFlags) addToCommand(cmd *cobra.Command) {
 	cmd.Flags().Lookup("from").Usage = "without a policy, use the cluster of the audit topic at `kafka://HOST:PORT/TOPIC`"
 	cmd.Flags().StringVar(&f.policy, "policy", "", "`NAME` of the dlq policy, if the configuration has several")
 	cmd.Flags().StringVar(&f.cluster, "cluster", "",
-		"`NAME` of one of the policy's clusters (default its main cluster)")
+		"if the dlq policy writes to several clusters, use the one with this `NAME`")
 	cmd.Flags().StringSliceVar(&f.bootstrap, "bootstrap", nil,
 		"use the brokers at `ADDR,ADDR` instead of a configuration, without SASL; SSL://ADDR uses TLS")
 	cli.AddAdminFlag(cmd, &f.admin)

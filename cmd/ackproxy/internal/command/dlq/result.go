@@ -45,13 +45,17 @@ func printRedriveResult(cmd *cobra.Command, r redrive.Result) {
 		"To replay only these now, add --include scheduled --filter state=scheduled")
 	printCountIfPositive(out, r.Younger, "left for a later run: too new for --filter older")
 	printCountIfPositive(out, r.Filtered, "not selected by the filters")
-	printCountIfPositive(out, r.Duplicates, "not needed: the job is already replayed")
+	printCountIfPositive(out, r.Duplicates, "not needed: the job is already replayed, or another of its dead letters replays it")
 	printCountIfPositive(out, r.Accepted, "not needed: the group has finished the job since")
 	printCountIfPositive(out, r.Discarded, "not needed: discarded earlier. To replay discarded dead letters, add --include discarded")
 	printNounCountIfPositive(out, r.Skipped.NoLetter, "ignored: not a dead letter", "ignored: not dead letters")
 
 	if r.Limited {
 		fmt.Fprintln(out, "Stopped at --limit. Run the command again to replay more.")
+	}
+	for _, topic := range slices.Sorted(maps.Keys(r.AlsoFailedGroups)) {
+		fmt.Fprintf(out, "The jobs have also failed in these groups of topic %s, which get the same copies: %s.\n",
+			term.Visible(topic), joinGroups(r.AlsoFailedGroups[topic]))
 	}
 	for _, topic := range slices.Sorted(maps.Keys(r.OtherGroups)) {
 		fmt.Fprintf(out, "These other groups of topic %s also receive the records: %s. "+

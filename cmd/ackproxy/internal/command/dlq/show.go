@@ -31,17 +31,17 @@ func newShowCmd() *cobra.Command {
 		Long: `Print ten dead letters, the open ones first: why each failed, who had it, what has become of it, and
 its key, headers and value. A heading names the source record, as TOPIC/PARTITION/OFFSET.
 
-A job with scheduled retries is printed once: its outcome, its latest rounds, and its latest dead letter.
+A job that was retried has a dead letter for each round of retries. Only the latest is printed.
 
 Avro, Protobuf and JSON Schema in Confluent's wire format are shown as JSON. The schemas come from
 --schema-registry, or from schema.registry.url in the file of --command-config. Other binary data is
 shown as hex, control characters are escaped, and fields are cut after 16 KiB.
 
--o json has the exact bytes in key_base64 and value_base64, and the JSON in key_json and value_json.
-With -o json or --limit 0, the dead letters come in the order of their topics, one for each round.
+-o json has the exact bytes in key_base64 and value_base64, and what a schema has decoded in key_json and value_json.
+With -o json or --limit 0, all dead letters are printed as they are stored, also those of earlier rounds.
 
 --value-only prints the whole value of one dead letter, to correct it for "dlq redrive --value-file".
-If several dead letters match, exactly one of them must be open.` + clusterHelp + filterHelp + `
+If several match, it takes the only open one.` + clusterHelp + filterHelp + `
 
 Exit codes:
   0  the dead letters were printed, or none matches

@@ -58,10 +58,10 @@ func (i *inspection) decodeKeyValue(record *kgo.Record) decodedKeyValue {
 	}
 }
 
-// jsonOf leaves out JSON with a repeated name or half of a surrogate pair, for which strict parsers would refuse the
-// whole line.
+// jsonOf leaves out plain JSON, which the output has as text. It also leaves out JSON with a repeated name or half of a
+// surrogate pair, for which strict parsers would refuse the whole line.
 func jsonOf(decoded serde.Decoded) jsontext.Value {
-	if !decoded.IsJSON() || !jsontext.Value(decoded.Text).IsValid() {
+	if decoded.SchemaID == 0 || !decoded.IsJSON() || !jsontext.Value(decoded.Text).IsValid() {
 		return nil
 	}
 	return decoded.Text
@@ -80,12 +80,15 @@ var schemaFormatNames = map[serde.Format]string{
 	serde.FormatJSONSchema: "JSON Schema",
 }
 
+// longBytes is the size of a LongSerializer's output, which often begins like the wire format.
+const longBytes = 8
+
 // formatDecoded is like formatBytes, for a key or value that may have a schema.
 func formatDecoded(data []byte, decoded serde.Decoded) string {
 	switch {
-	case decoded.SchemaID == 0 && decoded.IsJSON():
+	case decoded.SchemaID == 0 && decoded.IsJSON() && !decoded.HidesByteOrderMark(data):
 		return formatBytes(onOneLine(decoded.Text))
-	case decoded.SchemaID == 0:
+	case decoded.SchemaID == 0, decoded.Err != nil && len(data) == longBytes:
 		return formatBytes(data)
 	case decoded.Err != nil:
 		cause := term.Visible(decoded.Err.Error())

@@ -60,20 +60,20 @@ func TestShowDecodesKeysAndValues(t *testing.T) {
 		policy.Record{Key: key, Value: value},
 		policy.Record{Value: []byte("{\n \"to\": \"M\\u00fcller\"}")},
 		policy.Record{Value: []byte{0, 0, 0, 0, 99, 1}},
-		policy.Record{Value: []byte(`{"a":1,"a":2}`)})
+		policy.Record{Key: []byte{0, 0, 1, 0xa2, 0xfa, 0x8e, 0xeb, 0}, Value: []byte("\ufeff{}")})
 	withRegistry := at + " --schema-registry " + registry.URL()
 
 	wantOutput(t, "", "show"+withRegistry, 0,
 		`key      (Avro, schema 1) "k"`, "value    (Avro, schema 2) "+shownOrderJSON+"\n",
-		`value    {"to":"Müller"}`, "(schema 99, not decoded: ", "does not have the schema) (hex) 000000006301\n")
+		`value    {"to":"Müller"}`, `value    "\ufeff{}"`, "key      (hex) 000001a2fa8eeb00",
+		"(schema 99, not decoded: ", "does not have the schema) (hex) 000000006301\n")
 	wantOutput(t, "", "show"+at, 0, "(schema 2, not decoded: no schema registry is configured (add --schema-registry URL",
 		fmt.Sprintf("(hex) %x\n", value))
 	wantOutput(t, "", "show -o json"+withRegistry, 0,
 		`"key_base64":"AAAAAAECaw=="`, `"key_format":"avro","key_schema_id":1,"key_json":"k"`,
 		`"value_format":"avro","value_schema_id":2,"value_json":{"id":9007199254740993,`,
-		`"key_format":"null","value_format":"json","value_json":{"to":"Müller"}`,
-		`"value_format":"binary","value_schema_id":99,"value_error":"the schema registry`,
-		`"value_format":"json","headers"`)
+		`"key_format":"null","value_format":"json","headers"`,
+		`"value_format":"binary","value_schema_id":99,"value_error":"the schema registry`)
 }
 
 func TestRegistryOfThePropertiesFile(t *testing.T) {

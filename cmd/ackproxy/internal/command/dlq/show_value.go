@@ -30,13 +30,14 @@ func (i *inspection) addValueOnlyFlag() {
 		}
 
 		i.payloads.onlyValue = &valueChoice{}
-		if err := inspect(cmd, args); err != nil {
-			return err
+		readErr := inspect(cmd, args)
+		if readErr != nil && (!errors.Is(readErr, errUnchecked) || i.payloads.onlyValue.matched == 0) {
+			return readErr
 		}
 		if err := i.printOnlyValue(); err != nil {
 			return cli.Failed(err)
 		}
-		return nil
+		return readErr
 	}
 }
 

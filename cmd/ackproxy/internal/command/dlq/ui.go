@@ -38,8 +38,8 @@ func newUICmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "ui",
 		Short: "Find, read, replay and discard dead letters in a browser",
-		Long: `Serve a page on which you can find a failed job, read it, and replay or discard it. The page needs no
-proxy. It can do what this command's Kafka user can. The history records each action with a user name.
+		Long: `Serve a page on which you can find a failed job, read it, and replay or discard it. The page talks
+to Kafka directly, and can do what this command's Kafka user can. The history records each action with a user name.
 
 Open the link that the command prints. The link contains a secret: whoever has it can read the dead
 letters, and act in your name. The secret changes each time the command starts.
@@ -48,9 +48,8 @@ For a team, run the page behind a login proxy, such as oauth2-proxy, and add --s
 request, the login proxy must send that secret in the header ` + dlqui.SecretHeader + `, and the user's name in
 the header that --user-header names.
 
-A replay from the page works like "dlq redrive". It goes to --to, or else to retry.to of the dlq policy,
-or else to the topic that the job came from. A running action goes on if you close the tab. It stops
-when this command ends.` + clusterHelp + `
+A replay from the page works like "dlq redrive": a job goes back to its topic, or to its retry topic if
+you have configured one. A running action goes on if you close the tab. It stops when this command ends.` + clusterHelp + `
 
 Exit codes:
   0  the command was stopped by a signal
@@ -67,7 +66,7 @@ Exit codes:
 	f := cmd.Flags()
 	f.StringVar(&u.listen, "listen", "127.0.0.1:0", "serve the page at `HOST:PORT`; port 0 chooses a free port")
 	f.StringSliceVar(&u.topics, "topic", nil,
-		"show only this dead-letter `TOPIC`, whatever its name; may be repeated (default all that have the usual names)")
+		"show only this dead-letter `TOPIC`, whatever its name; may be repeated (default dlq.*, or those of the dlq policy)")
 	f.BoolVar(&u.page.Access.ReadOnly, "read-only", false, "offer no replay and no discard")
 	f.BoolVar(&u.page.Access.AllowsEdit, "allow-edit", false, "let users correct a job's value before they replay it")
 	f.StringVar(&u.secretFile, "secret-file", "", "serve only a login proxy, which sends the secret in `FILE`")
@@ -76,7 +75,7 @@ Exit codes:
 	f.StringSliceVar(&u.page.RereadTopics, "reread", nil,
 		"if a dead letter lacks its record, replay the record from this source `TOPIC`; may be repeated")
 	addIgnoreGroupsFlag(cmd, &u.page.Replay.IgnoreGroups, &u.page.Replay.IgnoredGroups,
-		"replay jobs even if other groups then repeat their work, or if no group reads the topic --to")
+		"replay jobs even if other groups then repeat their work, or if nobody reads the target of --to")
 
 	cmd.RunE = func(*cobra.Command, []string) error { return u.run() }
 	return cmd

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
@@ -32,14 +33,57 @@ func readValueFile(name string, stdin io.Reader) (text []byte, err error) {
 	return text, nil
 }
 
-// newValueEditor returns a function for Options.EditValue.
-func newValueEditor(ctx context.Context, decoder *serde.Decoder, text []byte) func([]byte) ([]byte, error) {
-	return func(original []byte) ([]byte, error) {
-		edited, err := decoder.Edit(ctx, original, text)
-		if err == nil && bytes.Equal(edited, original) {
-			return nil, errors.New("the file has the dead letter's own value (save your correction, or leave the flag out)")
+// valueEdit is the correction in the file of --value-file.
+type valueEdit struct {
+	decoder *serde.Decoder
+	text    []byte
+
+	before, after []string // the lines of the value, once apply has succeeded
+}
+
+// apply is for Options.EditValue.
+func (e *valueEdit) apply(ctx context.Context, original []byte) ([]byte, error) {
+	edited, err := e.decoder.Edit(ctx, original, e.text)
+	if err != nil {
+		return nil, err
+	}
+	if bytes.Equal(edited, original) {
+		return nil, errors.New("the file has the dead letter's own value (save your correction, or leave the flag out)")
+	}
+
+	e.before = strings.Split(string(e.decoder.Decode(ctx, original).Indented()), "\n")
+	e.after = strings.Split(string(e.decoder.Decode(ctx, edited).Indented()), "\n")
+	return edited, nil
+}
+
+// printChanges shows whether the file belongs to this dead letter, and has only the intended changes.
+func (e *valueEdit) printChanges(out io.Writer) {
+	fmt.Fprintln(out, "The dead letter keeps its value. In the copy, these lines change:")
+	printLinesOnlyIn(out, "-", e.before, e.after)
+	printLinesOnlyIn(out, "+", e.after, e.before)
+}
+
+func printLinesOnlyIn(out io.Writer, sign string, lines, otherLines []string) {
+	const maxLines = 20
+	unmatched := map[string]int{}
+	for _, line := range otherLines {
+		unmatched[line]++
+	}
+
+	changed := 0
+	for _, line := range lines {
+		unmatched[line]--
+		if unmatched[line] >= 0 {
+			continue
 		}
-		return edited, err
+		changed++
+		if changed <= maxLines {
+			shown, remark := cutForPrinting([]byte(line))
+			fmt.Fprintf(out, "  %s %s%s\n", sign, escapeInvisible(strings.TrimSpace(string(shown))), remark)
+		}
+	}
+	if changed > maxLines {
+		fmt.Fprintf(out, "  %s and %d more\n", sign, changed-maxLines)
 	}
 }
 

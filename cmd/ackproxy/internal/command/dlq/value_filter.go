@@ -10,6 +10,8 @@ import (
 	"github.com/ackproxy/ackproxy/policy/dlq/redrive"
 )
 
+var errUnchecked = errors.New("the filter could not check")
+
 // checkValuesDecoded fails if a filter could not check some values. withClosed is for a command that closed dead letters
 // concern too.
 func checkValuesDecoded(filter redrive.Filter, withClosed bool) error {
@@ -22,11 +24,12 @@ func checkValuesDecoded(filter redrive.Filter, withClosed bool) error {
 		return nil
 	}
 
-	remedy := "other filters, such as topic= or newer=, can leave " + english.OneOrMany(count, "it", "them") + " out"
+	first := undecodable.First
+	remedy := fmt.Sprintf("another filter, such as offset!=%d or state=open, can leave it out", first.Offset)
 	if errors.Is(undecodable.Cause, serde.ErrNoRegistry) {
 		remedy = "add --schema-registry URL"
 	}
-	return fmt.Errorf("the filter could not check %s, because %s cannot be decoded: %s (%s)",
+	return fmt.Errorf("%w %s, because %s cannot be decoded. For the record %s, %s (%s)", errUnchecked,
 		english.Count(count, "dead letter"), english.OneOrMany(count, "its value", "their values"),
-		term.Visible(undecodable.Cause.Error()), remedy)
+		formatSourceRecord(first.Topic, first.Partition, first.Offset), term.Visible(undecodable.Cause.Error()), remedy)
 }

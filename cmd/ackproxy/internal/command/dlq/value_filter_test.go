@@ -100,6 +100,8 @@ func TestUndecodableValueMatchesNeitherWay(t *testing.T) {
 			t.Errorf("%s: got %s, want one match", filter, result.Out)
 		}
 	}
+	r.want(1, "For the record orders/0/100,", "show --filter value=*cus*")
+	r.want(1, `"id": "cus_1019"`, "show --value-only --filter value=*cus*")
 	r.want(1, "add --schema-registry", "show --filter value=*cus*")
 	r.want(0, "= 1 open", "inspect --filter value=*cus* --filter key=order-2")
 	r.want(0, "= 4 open", "inspect")
@@ -131,7 +133,7 @@ func TestValueFile(t *testing.T) {
 	r.want(2, "own value", redrive(shown)+" --filter key=order-0")
 	r.want(2, "empty", redrive("\n")+" --filter key=order-3")
 	r.want(2, "no such file", "redrive --value-file missing.json")
-	r.want(0, "Would replay 1 ", corrected+" --filter key=order-0 --dry-run")
+	r.want(0, "change:\n  - \"zip\": \"0\"\n  + \"zip\": \"10115\"\n", corrected+" --filter key=order-0 --dry-run")
 	r.want(0, "Replayed 1 ", corrected+" --filter key=order-0")
 	r.want(1, "was not sent", corrected+" --filter key=order-0")
 

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
 	"github.com/ackproxy/ackproxy/codec"
 	"github.com/ackproxy/ackproxy/internal/inspect/source"
@@ -51,7 +52,10 @@ func (e *explainer) findByDeadLetters(topic string, conditions []condition) []re
 			hasMore = true
 		}
 	}
-	for _, dlqTopic := range e.listDeadLetterTopics(ctx) {
+	for _, dlqTopic := range e.listDeadLetterTopics(ctx, topic) {
+		if term.IsTerminal(e.cmd.ErrOrStderr()) {
+			e.cmd.PrintErrln("searching the dead letters in " + dlqTopic)
+		}
 		e.readDeadLetters(ctx, dlqTopic, since, time.Time{}, visit)
 	}
 
@@ -125,8 +129,9 @@ func withOriginalHeaders(deadLetter *kgo.Record) *kgo.Record {
 	return original
 }
 
-// listDeadLetterTopics returns the dead-letter topics and their scheduled topics that the user can see.
-func (e *explainer) listDeadLetterTopics(ctx context.Context) []string {
+// listDeadLetterTopics returns the dead-letter topics and their scheduled topics that the user can see, except those
+// that are named for another source topic.
+func (e *explainer) listDeadLetterTopics(ctx context.Context, sourceTopic string) []string {
 	var schemes []dlqname.Scheme
 	for _, p := range e.config.Policies {
 		if parsed := p.Settings(); p.Implementation() == "dlq" && parsed.Err == nil {
@@ -143,10 +148,19 @@ func (e *explainer) listDeadLetterTopics(ctx context.Context) []string {
 		return nil
 	}
 
+	isForOthers := map[string]bool{}
+	for _, name := range append(all.Names(), sourceTopic) { // the last one has the last word
+		for _, scheme := range schemes {
+			for _, dlqTopic := range scheme.UsualTopics(e.group, name) {
+				isForOthers[dlqTopic] = name != sourceTopic
+			}
+		}
+	}
+
 	return slices.DeleteFunc(all.Names(), func(topic string) bool {
 		dlqTopic, _ := dlqname.CutScheduled(topic)
 		matches := func(scheme dlqname.Scheme) bool { return scheme.Matches(dlqTopic) }
-		return topic == redrive.HistoryTopic || !slices.ContainsFunc(schemes, matches)
+		return topic == redrive.HistoryTopic || isForOthers[dlqTopic] || !slices.ContainsFunc(schemes, matches)
 	})
 }
 

@@ -54,6 +54,9 @@ func showData(data []byte, decoded serde.Decoded, maxBytes int) shownData {
 	} else {
 		shown.Text = string(decoded.Indented())
 	}
+	if decoded.HidesByteOrderMark(data) { // it may be why the job has failed
+		shown.Text = "\ufeff" + shown.Text
+	}
 	return shown
 }
 

@@ -115,15 +115,21 @@ func (f *follower) hasProblem() bool {
 	return problem != nil
 }
 
-// noteVisit ends a long pause.
+// noteVisit ends a long pause, and waits a moment for the news, so that a page does not open with old numbers.
 func (f *follower) noteVisit() {
 	f.mu.Lock()
 	wasUnwatched := time.Since(f.visitedAt) > watchedFor
 	f.visitedAt = time.Now()
 	f.mu.Unlock()
 
-	if wasUnwatched {
-		f.refreshSoon()
+	if !wasUnwatched {
+		return
+	}
+
+	const maxWait = 500 * time.Millisecond
+	select {
+	case <-f.refreshSoon():
+	case <-time.After(maxWait):
 	}
 }
 

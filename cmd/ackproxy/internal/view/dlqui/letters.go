@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -50,7 +51,7 @@ func (s *Server) listLetters(ctx context.Context, _ string, request lettersReque
 		result.Cause = new(newCause(&view.Causes[at]))
 	}
 	if q.Hits != nil {
-		result.Search = newSearchState(q.Hits, page)
+		result.Search = newSearchState(request.Search, q.Hits, page)
 	}
 	return result, nil
 }
@@ -85,13 +86,20 @@ func (s *Server) resolveQuery(ctx context.Context, request query) (*redrive.Lett
 	return view, q, nil
 }
 
-func newSearchState(hits *redrive.SearchHits, page redrive.LetterPage) *searchState {
+// filterPattern matches a search that its user may take for a filter.
+var filterPattern = regexp.MustCompile(`^\s*[\w.-]+\s*!?=`)
+
+func newSearchState(text string, hits *redrive.SearchHits, page redrive.LetterPage) *searchState {
 	state := &searchState{}
 	if !hits.IsComplete {
 		state.Running = &progress{Done: int64(hits.Done), Total: int64(hits.Total)}
 	}
+	if hits.IsComplete && !hits.HasFilter && page.Records.Failed == 0 && filterPattern.MatchString(text) {
+		state.Unchecked = append(state.Unchecked, "This was searched as plain text. To search one field, write its path "+
+			"after \"value.\", as in value.customer.id=cus_1019.")
+	}
 	if n := page.Undecodable; n > 0 {
-		state.Unchecked = append(state.Unchecked, fmt.Sprintf("The search could not look into %s, because %s cannot be decoded (%v).",
+		state.Unchecked = append(state.Unchecked, fmt.Sprintf("The search could not look into %s, because %s cannot be decoded (one cause: %v).",
 			english.Count(n, "value"), english.OneOrMany(n, "it", "they"), hits.Cause))
 	}
 	if n := page.WithoutPayload; n > 0 {

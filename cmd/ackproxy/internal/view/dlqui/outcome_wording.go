@@ -47,8 +47,8 @@ func describeRunning(kind string, count int) string {
 
 // replayFacts has the sums of the results of a replay.
 type replayFacts struct {
-	targets, otherGroups, repeating, unsubscribed, technical []string
-	unpaced                                                  map[string]string
+	targets, otherGroups, alsoFailed, repeating, unsubscribed, technical []string
+	unpaced                                                              map[string]string
 }
 
 func sumResults(results []redrive.Result) replayFacts {
@@ -59,6 +59,7 @@ func sumResults(results []redrive.Result) replayFacts {
 	for _, result := range results {
 		add(&facts.targets, slices.Collect(maps.Keys(result.To))...)
 		add(&facts.otherGroups, slices.Concat(slices.Collect(maps.Values(result.OtherGroups))...)...)
+		add(&facts.alsoFailed, slices.Concat(slices.Collect(maps.Values(result.AlsoFailedGroups))...)...)
 		add(&facts.repeating, slices.Concat(slices.Collect(maps.Values(result.RepeatingGroups))...)...)
 		add(&facts.unsubscribed, slices.Concat(slices.Collect(maps.Values(result.UnsubscribedGroups))...)...)
 		add(&facts.technical, result.Warnings...)
@@ -88,6 +89,10 @@ func describeReplay(outcome *redrive.ReplayOutcome, isCheck, isComplete bool) ac
 	if len(facts.otherGroups) > 0 {
 		result.Warnings = append(result.Warnings, fmt.Sprintf("The same topic is read by %s, where replayed jobs run a second time.",
 			english.NamedList("group", facts.otherGroups, maxNames)))
+	}
+	if len(facts.alsoFailed) > 0 {
+		result.Warnings = append(result.Warnings, fmt.Sprintf("The same jobs have failed in %s, where they also run again, "+
+			"with any correction.", english.NamedList("group", facts.alsoFailed, maxNames)))
 	}
 	if outcome.HasHiddenGroups() && isCheck {
 		result.Warnings = append(result.Warnings, "This page cannot see all groups. If another group reads the same topic, "+
