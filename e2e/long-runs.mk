@@ -196,7 +196,7 @@ retry-scale: ## measurement: measure how late rounds arrive, 100,000 that are du
 dlq-scale: ## measurement: measure the dlq commands with 100,000 and 1,000,000 dead letters, of which 100 are open, beside a bare reader (10 minutes, 3 GB)
 	go test -timeout 60m -run '^$$' -bench Commands -benchtime 1x ./e2e/dlqscale
 
-dlq-ui-scale: ## measurement: measure the screens, the search and the memory of dlq ui with up to 1,000,000 dead letters, beside a bare reader (15 minutes, 3 GB)
+dlq-ui-scale: ## measurement: measure the screens, the search and the memory of dlq ui with up to 1,000,000 dead letters, beside a bare reader (10 minutes, 3 GB)
 	go test -timeout 60m -run '^$$' -bench Page -benchtime 1x ./e2e/dlqscale
 
 bench-fleet: ## measurement: measure journal, Kafka sink, fleet page and explain --from, with 10 million lines (10 minutes, 1 GB)

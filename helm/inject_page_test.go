@@ -73,6 +73,15 @@ func TestPageTakesValues(t *testing.T) {
 	}
 }
 
+func TestOperatorsLoginForTheAuditTopicIsNotForDeadLetters(t *testing.T) {
+	testenv.Needs(t, "Helm")
+	out, diag, err := renderPage(t, "--set=deadLetterPage.enabled=false,operator.enabled=true,operator.cluster.bootstrap={audit:9093}",
+		"--set-json=operator.cluster.tls={}", "--show-only=templates/operator.yaml")
+	if err != nil || strings.Contains(out, "ACKPROXY_EXTRA_POLICY") {
+		t.Errorf("got %v %s and\n%s\nwant no dlq policy", err, diag, out)
+	}
+}
+
 func TestTeamReleaseHasNoPage(t *testing.T) {
 	testenv.Needs(t, "Helm")
 	out, diag, err := renderPage(t, "--values=../deploy/kubernetes/team-values.yaml")

@@ -165,6 +165,19 @@ func TestSearchWithoutAccessToDeadLetters(t *testing.T) {
 	}
 }
 
+func TestSearchReadsNoDeadLettersOfAnotherTopic(t *testing.T) {
+	t.Parallel()
+	c := newExpiredJobs(t)
+	if err := c.broker.CreateTopic("mails", 1, nil); err != nil {
+		t.Fatal(err)
+	}
+	c.denyDeadLetters(func() { t.Error("dlq.orders was fetched; want no such request") })
+	r := clitest.RunWithStdin(c.log, "explain", "mails", "-", "--bootstrap-server", c.broker.ListenAddrs()[0], "--key", "order-1")
+	if r.Status != 1 {
+		t.Errorf("got %+v; want no match", r)
+	}
+}
+
 func TestSearchForAnAcceptedRecordReadsNoDeadLetters(t *testing.T) {
 	t.Parallel()
 	c := newExpiredJobs(t)
