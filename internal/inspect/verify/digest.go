@@ -199,9 +199,15 @@ func (v *Verifier) verifyDigestBlock(r *proxyRun, b *digestBlock) {
 	b.writer.getOrAddChunk(b.line.seq).verified |= seqBitMask(b.line.seq)
 }
 
-// verifyIncompleteBlocks checks the digests that still lack lines, and the conflicting lines that no digest has
-// checked.
-func (v *Verifier) verifyIncompleteBlocks(r *proxyRun) {
+// verifyRemainingBlocks checks the digests that have waited until the end, and the conflicting lines that no digest
+// has checked.
+func (v *Verifier) verifyRemainingBlocks(r *proxyRun) {
+	// Each line is checked once, and only a digest that has all its lines can verify it. So those go first.
+	for _, b := range r.blocks {
+		if b.digest != nil && b.missingLines == 0 {
+			v.verifyDigestBlock(r, b)
+		}
+	}
 	for _, b := range r.blocks {
 		if b.digest != nil {
 			v.verifyDigestBlock(r, b)

@@ -70,9 +70,14 @@ func (r *Run) Start(sink string, previous *Run) {
 	r.Control("start", fields+fmt.Sprintf(`,"previous":[{"sink":%q,"ended":%q,"stream":%q,"seq":%d}]`, sink, ended,
 		previous.Stream(), previous.seq))
 	if crashed {
-		r.appendAndHash(auditdigest.Append(r.beginControlEvent("digest", ""), previous.Stream(), previous.digested+1,
-			previous.hashes, r.Key))
+		r.DigestPrevious(previous, previous.digested+1)
 	}
+}
+
+// DigestPrevious writes a digest of the lines that a crash has left without one, from the line first on.
+func (r *Run) DigestPrevious(previous *Run, first uint64) {
+	hashes := previous.hashes[(first-previous.digested-1)*sha256.Size:]
+	r.appendAndHash(auditdigest.Append(r.beginControlEvent("digest", ""), previous.Stream(), first, hashes, r.Key))
 }
 
 // Work writes the two lines of each of n fetches.

@@ -134,6 +134,34 @@ func TestRepeatedDigest(t *testing.T) {
 	}
 }
 
+// Digests overlap after a crash. The narrower one still verifies its lines when the start of the wider one has expired.
+func TestWholeDigestInsideAnIncompleteOne(t *testing.T) {
+	t.Parallel()
+	f := newFleet(t)
+	crashed := f.start("a", fileSink, hour(0), nil)
+	crashed.Now = hour(1)
+	crashed.Work(3)
+	next := f.start("a", fileSink, hour(2), crashed)
+	next.DigestPrevious(crashed, 4)
+	stopped(next)
+
+	all := linesOf(crashed, next)
+	whole := judged(t, "ok", save(t, all), f.key)
+	kept := all[1:]
+	for name, lines := range map[string][]string{"log": kept, "export": exported(t, save(t, kept))} {
+		got := judged(t, "doubt unverified", save(t, lines), f.key)
+		if want := whole.Verified - 3; got.Verified != want {
+			t.Errorf("verified events of the %s: got %d, want %d", name, got.Verified, want)
+		}
+	}
+
+	for changed := 1; changed < int(crashed.Seq()); changed++ {
+		lines := slices.Clone(all)
+		lines[changed] = edited(lines[changed])
+		judged(t, "changed", save(t, lines[1:]), f.key)
+	}
+}
+
 // The line of a request at the end of the period is written after it, and may be the only one of its digest in it.
 func TestLineJustAfterThePeriod(t *testing.T) {
 	t.Parallel()
