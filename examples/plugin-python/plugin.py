@@ -32,7 +32,7 @@ class Retry:
         self.topic = config["topic"]
 
     def decide(self, request):
-        limit = request.delivery_limit.count or 5  # ackproxy 0.11.0 and earlier send none
+        limit = request.delivery_limit.count or 5  # Kafka's default, if the request has none
         verdict = pb.Verdict()
         for p in request.partitions:
             if p.topic != self.topic:

@@ -37,20 +37,18 @@ func TestInterestsThatCannotWork(t *testing.T) {
 	}
 }
 
-// An older proxy sends every request, and neither the delivery limit nor Held.
-func TestRequestOfOlderProxy(t *testing.T) {
-	stream := &decisionStream{policy: declaringPolicy{}, ackTypes: []int8{policy.Reject}}
-	for ackType, want := range map[int8]string{policy.Accept: "", policy.Reject: "{5 assumed} 1"} {
-		got, err := stream.decideWithRecover(t.Context(), &policyv1.Request{
-			Carrier: policyv1.Carrier_CARRIER_SHARE_FETCH,
-			Partitions: []*policyv1.Partition{{
-				TopicId:  make([]byte, 16),
-				Ranges:   []*policyv1.Range{{Type: policyv1.AcknowledgeType(ackType)}},
-				Acquired: []*policyv1.Acquisition{{DeliveryCount: 1}},
-			}},
-		}, nil)
-		if err != nil || got.Reason != want {
-			t.Errorf("type %d: got %q and the error %v, want %q", ackType, got.Reason, err, want)
-		}
+// A request without its frame has the deliveries in its partitions, and one without a limit gets Kafka's default.
+func TestRequestWithoutHeldOrLimit(t *testing.T) {
+	stream := &decisionStream{policy: declaringPolicy{}}
+	got, err := stream.decideWithRecover(t.Context(), &policyv1.Request{
+		Carrier: policyv1.Carrier_CARRIER_SHARE_FETCH,
+		Partitions: []*policyv1.Partition{{
+			TopicId:  make([]byte, 16),
+			Ranges:   []*policyv1.Range{{Type: policyv1.AcknowledgeType_ACKNOWLEDGE_TYPE_REJECT}},
+			Acquired: []*policyv1.Acquisition{{DeliveryCount: 1}},
+		}},
+	}, nil)
+	if want := "{5 assumed} 1"; err != nil || got.Reason != want {
+		t.Errorf("got %q and the error %v, want %q", got.Reason, err, want)
 	}
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/ackproxy/ackproxy/policy"
 )
 
-// recordHost sends records of one size. Like an older proxy, it ignores EnoughBytes.
+// recordHost sends records of one size. Like the proxy, it stops once it has sent EnoughBytes.
 type recordHost struct {
 	grpc.BidiStreamingServer[policyv1.DecideRequest, policyv1.DecideResponse]
 	fetcher          *recordFetcher
@@ -24,6 +24,9 @@ func (h *recordHost) Send(m *policyv1.DecideResponse) error {
 	var all policyv1.Records
 	for _, r := range m.GetRecords().GetRanges() {
 		for offset := r.First; offset <= r.Last && h.recordBytes > 0; offset++ {
+			if len(all.Records)*h.recordBytes >= int(m.GetRecords().GetEnoughBytes()) {
+				break
+			}
 			all.Records = append(all.Records, &policyv1.Record{Offset: offset, Value: make([]byte, h.recordBytes)})
 		}
 	}

@@ -98,7 +98,7 @@ func DeliveryLimitToProto(limit policy.DeliveryLimit) *policyv1.DeliveryLimit {
 	return m
 }
 
-// deliveryLimitFromProto assumes the default if an older proxy has sent no limit. With 0, each attempt would be the last.
+// deliveryLimitFromProto assumes the default for a limit that is not set. With 0, each attempt would be the last.
 func deliveryLimitFromProto(m *policyv1.DeliveryLimit) policy.DeliveryLimit {
 	count := cmp.Or(int(m.GetCount()), policy.DefaultDeliveryLimit)
 	switch m.GetSource() {

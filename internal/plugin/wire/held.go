@@ -18,7 +18,8 @@ func heldToProto(held []policy.Held) (all []*policyv1.Held) {
 	return all
 }
 
-// heldFromProto is the inverse of heldToProto. An older proxy sends only the deliveries of the acknowledged offsets.
+// heldFromProto is the inverse of heldToProto. Without its frame, a request has only the deliveries of the
+// acknowledged offsets.
 func heldFromProto(m *policyv1.Request) (all []policy.Held, err error) {
 	if len(m.GetHeld()) == 0 {
 		return heldFromPartitions(m.GetPartitions())

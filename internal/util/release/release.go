@@ -20,7 +20,7 @@ var (
 	Rules = Release{minor: 7}
 	// Baseline is a release whose features every running proxy is taken to have, whatever its version says: users who
 	// build ackproxy choose their own versions.
-	Baseline = Release{minor: 15}
+	Baseline = Release{minor: 16}
 )
 
 // Parse reads a version such as 0.8.0 or v0.9.0-rc1. Others, such as dev or Go's v0.0.0-DATE-COMMIT, are not known.

@@ -91,17 +91,8 @@ def check_traits(policy: object) -> None:
         raise TypeError("Traits(lapses=True) needs a method lapsed(lapse)")
 
 
-def wants(policy: object, request: pb.Request) -> bool:
-    """Reports whether a request has a type that the policy decides. An older ackproxy sends every request."""
-    traits = traits_of(policy)
-    types = list(traits.ack_types)
-    if types and traits.writes_dead_letters:  # ackproxy adds Releases at the delivery limit
-        types.append(pb.ACKNOWLEDGE_TYPE_RELEASE)
-    return not types or any(acked.type in types for partition in request.partitions for acked in partition.ranges)
-
-
 def assume_missing_limit(message: pb.Request | pb.Delivery) -> None:
-    """Fills in Kafka's default, because an older ackproxy sends no limit. With 0, each attempt would be the last."""
+    """Fills in Kafka's default for a limit that is not set. With 0, each attempt would be the last."""
     if not message.delivery_limit.count:
         message.delivery_limit.count = 5
         message.delivery_limit.source = pb.LIMIT_SOURCE_ASSUMED

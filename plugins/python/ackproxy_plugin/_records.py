@@ -7,7 +7,7 @@ from functools import cached_property
 from . import policy_pb2 as pb
 from ._acks import Ack, acks
 from ._hooks import call
-from ._policy import Policy, assume_missing_limit, traits_of, wants
+from ._policy import Policy, assume_missing_limit, traits_of
 
 type Fetch = Callable[[list[Ack]], list[pb.Record]]
 """Returns those of the records that ackproxy has."""
@@ -62,8 +62,6 @@ def record(ack: Ack) -> pb.Record | None:
 
 
 def decide_with_records(policy: Policy, request: pb.Request, fetch: Fetch) -> pb.Verdict:
-    if not wants(policy, request):
-        return pb.Verdict()
     assume_missing_limit(request)
     token = _reader.set(_Reader(request, fetch) if traits_of(policy).records else None)
     try:

@@ -48,7 +48,7 @@ class Request:
         check_traits(policy)
         request = self._message()
         verdict = pb.Verdict()
-        if isinstance(policy, Policy):
+        if isinstance(policy, Policy) and _wants(policy, request):
             verdict.CopyFrom(decide_with_records(policy, request, self._fetch))
         pieces = [pb.Piece(first=r.offset, last=r.offset, asked=r.type, forwarded=r.type) for r in self.records]
         for edit in verdict.edits:
@@ -149,6 +149,15 @@ class Request:
         outcome.reply.state = pb.REPLY_STATE_ANSWERED
         outcome.reply.partitions.add(topic_id=self._topic_id(), partition=self.partition, error_code=self.broker_error)
         return outcome
+
+
+def _wants(policy: object, request: pb.Request) -> bool:
+    """Reports whether a request has a type that the policy decides. ackproxy sends no others."""
+    traits = traits_of(policy)
+    types = list(traits.ack_types)
+    if types and traits.writes_dead_letters:  # ackproxy adds Releases at the delivery limit
+        types.append(pb.ACKNOWLEDGE_TYPE_RELEASE)
+    return not types or any(acked.type in types for partition in request.partitions for acked in partition.ranges)
 
 
 def _check(edit: pb.Edit, request: pb.Request) -> None:

@@ -3,7 +3,6 @@
 from unittest import TestCase
 
 from ackproxy_plugin import ACCEPT, REJECT, RELEASE, Traits, pb
-from ackproxy_plugin._policy import wants
 from ackproxy_plugin._service import PolicyService
 from ackproxy_plugin.sdktest import Record, Request
 
@@ -39,10 +38,10 @@ class TraitsTest(TestCase):
         self.assertTrue(configure(Recorder(Traits(writes_dead_letters=True)))[1].writes_dead_letters)
 
     def test_writer_of_dead_letters_gets_releases(self) -> None:
-        request = pb.Request()
-        request.partitions.add().ranges.add(type=RELEASE)
-        for writes in (False, True):
-            self.assertEqual(wants(Recorder(Traits(ack_types=[REJECT], writes_dead_letters=writes)), request), writes)
+        for writes, calls in ((False, []), (True, [("decide", 5)])):
+            policy = Recorder(Traits(ack_types=[REJECT], writes_dead_letters=writes))
+            Request("orders", [Record(1, RELEASE, delivery_count=5)]).send(policy)
+            self.assertEqual(policy.calls, calls)
 
     def test_events_need_no_observe(self) -> None:
         policy = Recorder(Traits(deliveries=True, lapses=True))
