@@ -40,12 +40,12 @@ The command deletes nothing: "dlq purge" does that. To replay discarded dead let
 A discard applies to a record in one group. Another group's dead letter of the record stays open.
 A running redrive skips discarded records, except those that it is already sending. The command
 names these.
-"dlq show" and "explain" print your user name and --note.
+"dlq show" and "ackproxy explain" print your user name and --note.
 
 Exit codes:
   0  the matching dead letters are discarded, or none matches
-  1  matching dead letters wait in the spool of -c, no record was a dead letter, a round is
-     just being sent, or the command could not finish
+  1  matching dead letters still wait on the proxy's disk (checked only with -c), the topic is no
+     dead-letter topic, a retry is just being sent, or the command could not finish
   2  the configuration or the command line is wrong` + clusterHelp + filterHelp,
 		Example: `  ackproxy dlq discard -c ackproxy.yaml --topic dlq.orders --filter key=order-17 --dry-run
   ackproxy dlq discard -c ackproxy.yaml --topic dlq.orders --filter key=order-17 --note 'refunded by hand'`,

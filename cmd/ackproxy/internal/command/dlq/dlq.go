@@ -40,9 +40,15 @@ func New() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "dlq",
 		Short: "Inspect, replay, discard and delete dead letters",
-		Long: `A dead letter is the copy of a record that a share group has failed to process. It is open until
-you replay or discard it. Start with "ackproxy dlq inspect": it says what is still open and why, and
-prints the next command. "ackproxy dlq ui" does the same work in a browser.` + clusterHelp,
+		Long: `A share group is a consumer group that works as a job queue: each record is a job. A dead letter is
+the copy of a job that has failed. It is open until you replay or discard it.
+
+Start with "ackproxy dlq inspect": it says what is still open and why, and prints the next command.
+"ackproxy dlq ui" does the same work in a browser.
+
+The dlq policy is the section of ackproxy's configuration that writes dead letters. With its setting
+"retry", a failed job is sent again later, as a new record. Each such retry is a round.
+The spool is a folder in which ackproxy keeps dead letters until Kafka has taken them.` + clusterHelp,
 		Example: `  ackproxy dlq inspect
   ackproxy dlq redrive --topic dlq.orders --dry-run`,
 		Args: cobra.NoArgs,
@@ -56,7 +62,7 @@ prints the next command. "ackproxy dlq ui" does the same work in a browser.` + c
 
 const clusterHelp = `
 
-The command asks the proxy on this machine for the brokers. Without one, add --bootstrap-server ADDR.`
+If ackproxy runs on this machine, the command uses its brokers. Otherwise, add --bootstrap-server ADDR.`
 
 // dlqFlags choose a cluster: the one of a policy in the configuration, the one at --bootstrap, a reader's, or the one
 // of a running proxy.
@@ -248,8 +254,8 @@ Filters, as in --filter topic=orders. A dead letter must match all of them:
   message, key, header.NAME, member, client-id, principal, payload, id
   value                    the whole decoded value, with wildcards, as in value='*cus_1019*'
   value.PATH               one field of the value, as in value.customer.id=cus_1019
-  template                 a message as the table shows it, with <*> for each number; no wildcards
-  partition, offset        the place of the record that failed, or of its job's first record
+  template                 an error message as "dlq inspect" prints it, where <*> stands for a number
+  partition, offset        of the failed record; a retried job also matches those of its original record
   hops                     how often the job has become a dead letter
   older, newer             an age such as 12h or 7d, or a time such as 2026-01-15T09:30
 Write key.in=a,b for one of several values, and key!=a to exclude a value.

@@ -44,8 +44,8 @@ It needs Write and Delete on the topic, which "ackproxy acls --role operator --p
 
 Exit codes:
   0  the matching dead letters that are replayed, discarded or accepted are deleted, or there are none
-  1  some may remain in the topic, or on the proxy's disk (checked only with -c), or the command
-     was refused or could not finish
+  1  some of them may remain in the topic, or on the proxy's disk (checked only with -c), or the
+     command was refused or could not finish
   2  the configuration or the command line is wrong` + clusterHelp + filterHelp,
 		Example: `  ackproxy dlq purge -c ackproxy.yaml --topic dlq.orders
   ackproxy dlq purge -c ackproxy.yaml --topic dlq.orders --filter key=customer-17 --dry-run
@@ -64,7 +64,7 @@ Exit codes:
 	cmd.Flags().BoolVar(&o.MoveOtherRecords, "move-other-records", false,
 		"purge even if the topic has records that are not dead letters; they are moved, not deleted")
 	cmd.Flags().BoolVar(&o.Rewrite, "rewrite", false,
-		"remove the bytes of an earlier purge from the brokers' disks; that purge says when to run this")
+		"free the brokers' files that still hold deleted dead letters; the first purge says whether and when to run this")
 
 	cmd.RunE = func(cmd *cobra.Command, _ []string) (err error) {
 		if o.Topic, err = requireSingleTopic(cmd, topics); err != nil {

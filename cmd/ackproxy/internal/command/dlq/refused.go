@@ -18,7 +18,7 @@ func newRefusedCmd() *cobra.Command {
 	var retry, remove, removeSpares bool
 	cmd := &cobra.Command{
 		Use:   "refused",
-		Short: "Retry or delete the dead letters that their topic has refused",
+		Short: "Retry or delete the dead letters that Kafka has refused to store",
 		Long: `If a topic refuses a dead letter, as when it is too large, the proxy keeps it in its spool, and
 tries again about every 30 s. This command counts these dead letters. Run it on the proxy's machine,
 as the proxy's user. To list them, run "ackproxy dlq inspect --spool DIR --letters".
@@ -27,7 +27,7 @@ With --retry, the running proxy tries at once, and logs why the topic still refu
 With --delete, it deletes them all, and the audit log names their records as lost.
 
 Exit codes:
-  0  the dead letters were counted, and the proxy has taken any request
+  0  the dead letters were counted, and the proxy has taken the request, if you made one
   1  the spool could not be read, or no proxy took the request
   2  the command line is wrong`,
 		Example: `  ackproxy dlq refused --spool /var/lib/ackproxy/dlq-dlq --retry`,
@@ -39,7 +39,7 @@ Exit codes:
 	cmd.Flags().BoolVar(&retry, "retry", false, "send them to their topic again")
 	cmd.Flags().BoolVar(&remove, "delete", false, "delete them permanently")
 	cmd.Flags().BoolVar(&removeSpares, "delete-payloads", false,
-		"delete the payloads that wait in the spool, because their dead letters were written without them")
+		"delete the keys and values that wait to complete dead letters; a replay of those then needs --reread")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		request := spoolrequest.Request("")
 		outcome := ""

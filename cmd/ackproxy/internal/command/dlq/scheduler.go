@@ -28,11 +28,11 @@ func newSchedulerCmd() *cobra.Command {
 	var onlyChecks bool
 	cmd := &cobra.Command{
 		Use:   "scheduler",
-		Short: "Send failed jobs again when their round is due",
+		Short: "Send failed jobs again when their next retry is due",
 		Long: `Send the jobs that proxies have scheduled for a retry, until SIGTERM or SIGINT. "ackproxy run" does
-that itself, unless retry has scheduler: false, as in a sidecar. This command is for such proxies.
+that itself, unless it has "retry.scheduler: false", as sidecars do. This command is for such proxies.
 
-It takes the routing from the dlq policy in the proxies' configuration, and keeps nothing on disk.
+It takes the topics from the dlq policy in the proxies' configuration, and keeps nothing on disk.
 Give it a Kafka user with the scheduler role of "ackproxy acls", in --command-config. If you run
 several, they elect one that sends. It outlasts outages of the brokers, and logs to standard error.
 

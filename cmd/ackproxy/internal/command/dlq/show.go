@@ -28,8 +28,8 @@ func newShowCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "show",
 		Short: "Print dead letters with their keys, headers and values",
-		Long: `Print ten dead letters, the open ones first: why each failed, who had it, what has become of it, and
-its key, headers and value. A heading names the source record, as TOPIC/PARTITION/OFFSET.
+		Long: `Print ten dead letters, the open ones first: why each failed, which consumer had it, what has become
+of it, and its key, headers and value. A heading names the source record, as TOPIC/PARTITION/OFFSET.
 
 A job that was retried has a dead letter for each round of retries. Only the latest is printed.
 
@@ -41,7 +41,7 @@ shown as hex, control characters are escaped, and fields are cut after 16 KiB.
 With -o json or --limit 0, all dead letters are printed as they are stored, also those of earlier rounds.
 
 --value-only prints the whole value of one dead letter, to correct it for "dlq redrive --value-file".
-If several match, it takes the only open one.` + clusterHelp + filterHelp + `
+If several match, exactly one of them must be open.` + clusterHelp + filterHelp + `
 
 Exit codes:
   0  the dead letters were printed, or none matches

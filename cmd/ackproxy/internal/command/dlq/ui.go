@@ -69,13 +69,13 @@ Exit codes:
 		"show only this dead-letter `TOPIC`, whatever its name; may be repeated (default dlq.*, or those of the dlq policy)")
 	f.BoolVar(&u.page.Access.ReadOnly, "read-only", false, "offer no replay and no discard")
 	f.BoolVar(&u.page.Access.AllowsEdit, "allow-edit", false, "let users correct a job's value before they replay it")
-	f.StringVar(&u.secretFile, "secret-file", "", "serve only a login proxy, which sends the secret in `FILE`")
+	f.StringVar(&u.secretFile, "secret-file", "", "accept requests only from a login proxy, which must send the secret in `FILE`")
 	f.StringVar(&u.userHeader, "user-header", "X-Forwarded-Email", "the login proxy sends the user's name in this `HEADER`")
 	f.StringVar(&u.page.Replay.To, "to", "", "replay all jobs to this `TOPIC`")
 	f.StringSliceVar(&u.page.RereadTopics, "reread", nil,
-		"if a dead letter lacks its record, replay the record from this source `TOPIC`; may be repeated")
+		"if a dead letter was written without key and value, read them from this source `TOPIC`; may be repeated")
 	addIgnoreGroupsFlag(cmd, &u.page.Replay.IgnoreGroups, &u.page.Replay.IgnoredGroups,
-		"replay jobs even if other groups then repeat their work, or if nobody reads the target of --to")
+		"do not refuse a replay that other groups would also run, or whose --to nobody reads")
 
 	cmd.RunE = func(*cobra.Command, []string) error { return u.run() }
 	return cmd

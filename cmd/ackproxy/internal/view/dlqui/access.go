@@ -48,7 +48,7 @@ func (a Access) checkHost(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		host := (&url.URL{Host: r.Host}).Hostname()
 		if _, err := netip.ParseAddr(host); err != nil && a.UserHeader == "" && !strings.EqualFold(host, "localhost") {
-			http.Error(w, `Open the link that "ackproxy dlq ui" has printed. A host name needs a login proxy.`, http.StatusForbidden)
+			http.Error(w, `Open the link that "ackproxy dlq ui" has printed. To open the page by a host name, set up a login proxy.`, http.StatusForbidden)
 			return
 		}
 		next.ServeHTTP(w, r)

@@ -147,7 +147,7 @@ func (a *actions) checkStart(tracked *trackedAction, user, note string) error {
 
 	switch {
 	case tracked.Phase != phaseReady || tracked.Count == 0:
-		return refuse(http.StatusConflict, "This action has nothing to do, or is not checked yet.")
+		return refuse(http.StatusConflict, "This action has nothing to do, or its preview is not ready yet.")
 	case tracked.User != user: // the history must not name somebody who has not chosen the jobs or the value
 		return refuse(http.StatusForbidden, "Another user has prepared this action. Choose the dead letters yourself.")
 	case tracked.Kind == kindDiscard && note == "":

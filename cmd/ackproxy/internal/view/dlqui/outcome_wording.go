@@ -13,10 +13,11 @@ import (
 
 // skipTexts follow "Skipped 3 jobs:", so each is about any one of them.
 var skipTexts = map[redrive.SkipCause]string{
-	redrive.SkipUnconfirmed:  "The job may already have finished. To replay it anyway, open its dead letter.",
-	redrive.SkipAcceptedLate: "The worker has finished the job, but said so too late. To replay it anyway, open its dead letter.",
-	redrive.SkipScheduled:    "The job will be tried again by itself. To replay it now, open its dead letter.",
-	redrive.SkipClosed:       "The job is already replayed, discarded or finished.",
+	redrive.SkipUnconfirmed: "The job may already have finished. To replay it anyway, open its dead letter.",
+	redrive.SkipAcceptedLate: "The worker has finished the job, but Kafka had stopped waiting for its answer. " +
+		"To replay it anyway, open its dead letter.",
+	redrive.SkipScheduled: "The job will be tried again by itself. To replay it now, open its dead letter.",
+	redrive.SkipClosed:    "The job is already replayed, discarded or finished.",
 
 	redrive.SkipHops: "The job has already failed after several replays. To replay it once more, open its dead letter.",
 	redrive.SkipNoPayload: "The dead letter has no copy of the job. " +
@@ -31,8 +32,8 @@ var skipTexts = map[redrive.SkipCause]string{
 	redrive.SkipInterrupted: "An interrupted replay may already have sent the job, and that can no longer be checked. " +
 		"Ask your administrator.",
 	redrive.SkipOtherGroups: "Other groups read the same topic, and would run the job a second time%s. " +
-		"An administrator can give the failed group a topic of its own (--to), or allow it (--ignore-groups).",
-	redrive.SkipNoGroup: "The group that needs the job does not read the topic that replays go to%s. " +
+		"An administrator can give the failed group a topic of its own (--to), or allow the second run (--ignore-groups).",
+	redrive.SkipNoGroup: "The job would go to a topic that its group does not read%s. " +
 		"Start its workers, or ask your administrator.",
 }
 
@@ -91,8 +92,8 @@ func describeReplay(outcome *redrive.ReplayOutcome, isCheck, isComplete bool) ac
 			english.NamedList("group", facts.otherGroups, maxNames)))
 	}
 	if len(facts.alsoFailed) > 0 {
-		result.Warnings = append(result.Warnings, fmt.Sprintf("The same jobs have failed in %s, where they also run again, "+
-			"with any correction.", english.NamedList("group", facts.alsoFailed, maxNames)))
+		result.Warnings = append(result.Warnings, fmt.Sprintf("The same jobs have failed in %s, and run again there too. "+
+			"If you have corrected a value, it applies there as well.", english.NamedList("group", facts.alsoFailed, maxNames)))
 	}
 	if outcome.HasHiddenGroups() && isCheck {
 		result.Warnings = append(result.Warnings, "This page cannot see all groups. If another group reads the same topic, "+

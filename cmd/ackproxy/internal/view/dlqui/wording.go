@@ -44,8 +44,8 @@ func describeMessage(message string) string {
 }
 
 var unconfirmedTexts = map[string]string{
-	"limit_unknown": "The job may have run again and finished, because it is not known how many attempts its group allows. " +
-		"An administrator can settle that by making the group's delivery limit known.",
+	"limit_unknown": "An attempt has failed, but ackproxy cannot tell whether it was the last one. So the job may have run " +
+		"again and finished. An administrator can tell ackproxy how many attempts the group allows (audit.delivery_limits).",
 	"below_limit": "The job had attempts left, so it may have run again and finished.",
 	"no_history":  "An earlier version of ackproxy may have replayed the job without recording that.",
 }
@@ -53,7 +53,7 @@ var unconfirmedTexts = map[string]string{
 func describeState(l *redrive.LetterDetail) string {
 	switch {
 	case l.IsOpen() && l.AcceptedLate:
-		return "The worker has finished the job, but said so too late for Kafka. Most likely, it needs no replay."
+		return "The worker has finished the job, but Kafka had stopped waiting for its answer. Most likely, it needs no replay."
 	case l.IsOpen() && l.AwaitsGroup:
 		return "The job's next try is overdue, because its group is stopped, paused or behind. It goes on by itself afterwards."
 	case l.IsOpen():

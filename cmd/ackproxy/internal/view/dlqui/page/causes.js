@@ -77,7 +77,7 @@ function drawTotals({ records }) {
  */
 function drawNothingOpen(result, { status, isCurrent }) {
   if (!isCurrent) return emptyPanel('It is not known whether jobs have failed', 'This page is not up to date.');
-  if (status.unlisted?.length) return emptyPanel('There may be failed jobs that this page cannot see', 'It has found no open one among the others.');
+  if (status.unlisted?.length) return emptyPanel('There may be failed jobs that this page cannot see', 'The topics that it can read have no open dead letter.');
   if (result.topics.length === 0) {
     return emptyPanel('No dead-letter topic was found',
       'Either no job has failed yet, or this page may not see the topics. If you expected some, ask your administrator.');

@@ -64,7 +64,7 @@ export function drawEditor(letter, subject, context) {
   const canSend = context.canAct && context.status.can_edit && !isClosed(letter);
   return h('div.editor',
     h('textarea.data', { id: 'editor', ariaLabel: 'Corrected value', value: draft.text, rows, spellcheck: false, autocapitalize: 'off', oninput }),
-    letter.value.format !== 'text' && h('p.quiet', 'Keep text between double quotes, and change only what is wrong.'),
+    letter.value.format !== 'text' && h('p.quiet', 'The value must stay valid JSON. Change only what is wrong.'),
     h('div.refusal', { role: 'alert' },
       draft.error && notice('bad', draft.error),
       isClosed(letter) && notice('warning', 'This dead letter was closed in the meantime, so your correction cannot be sent.')),
