@@ -62,7 +62,8 @@ The spool is a folder in which ackproxy keeps dead letters until Kafka has taken
 
 const clusterHelp = `
 
-If ackproxy runs on this machine, the command uses its brokers. Otherwise, add --bootstrap-server ADDR.`
+If the proxy ("ackproxy run") runs on this machine, the command uses its brokers. Otherwise, add
+--bootstrap-server ADDR.`
 
 // dlqFlags choose a cluster: the one of a policy in the configuration, the one at --bootstrap, a reader's, or the one
 // of a running proxy.
@@ -258,7 +259,7 @@ Filters, as in --filter topic=orders. A dead letter must match all of them:
   partition, offset        of the failed record; a retried job also matches those of its original record
   hops                     how often the job has become a dead letter
   older, newer             an age such as 12h or 7d, or a time such as 2026-01-15T09:30
-Write key.in=a,b for one of several values, and key!=a to exclude a value.
+Write FILTER.in=a,b for one of several values, and FILTER!=a to exclude a value.
 A value that cannot be decoded matches neither value= nor value!=, and the command then exits with 1.`
 
 func addFilterFlag(cmd *cobra.Command, terms *[]string) {

@@ -24,7 +24,7 @@ tries again about every 30 s. This command counts these dead letters. Run it on 
 as the proxy's user. To list them, run "ackproxy dlq inspect --spool DIR --letters".
 
 With --retry, the running proxy tries at once, and logs why the topic still refuses a dead letter.
-With --delete, it deletes them all, and the audit log names their records as lost.
+With --delete, it deletes the refused ones, and the audit log names their records as lost.
 
 Exit codes:
   0  the dead letters were counted, and the proxy has taken the request, if you made one
@@ -39,7 +39,7 @@ Exit codes:
 	cmd.Flags().BoolVar(&retry, "retry", false, "send them to their topic again")
 	cmd.Flags().BoolVar(&remove, "delete", false, "delete them permanently")
 	cmd.Flags().BoolVar(&removeSpares, "delete-payloads", false,
-		"delete the keys and values that wait to complete dead letters; a replay of those then needs --reread")
+		"delete the spool's copies of keys and values that were too large for the topic; replaying those jobs then needs --reread")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		request := spoolrequest.Request("")
 		outcome := ""

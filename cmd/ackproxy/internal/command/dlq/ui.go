@@ -75,7 +75,7 @@ Exit codes:
 	f.StringSliceVar(&u.page.RereadTopics, "reread", nil,
 		"if a dead letter was written without key and value, read them from this source `TOPIC`; may be repeated")
 	addIgnoreGroupsFlag(cmd, &u.page.Replay.IgnoreGroups, &u.page.Replay.IgnoredGroups,
-		"do not refuse a replay that other groups would also run, or whose --to nobody reads")
+		"skip two safety checks: that no other group would run the jobs too, and that a group reads the topic of --to")
 
 	cmd.RunE = func(*cobra.Command, []string) error { return u.run() }
 	return cmd

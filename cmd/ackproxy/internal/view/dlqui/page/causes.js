@@ -80,7 +80,7 @@ function drawNothingOpen(result, { status, isCurrent }) {
   if (status.unlisted?.length) return emptyPanel('There may be failed jobs that this page cannot see', 'The topics that it can read have no open dead letter.');
   if (result.topics.length === 0) {
     return emptyPanel('No dead-letter topic was found',
-      'Either no job has failed yet, or this page may not see the topics. If you expected some, ask your administrator.');
+      'Either no job has failed yet, or this page is not allowed to see the topics. If you expected some, ask your administrator.');
   }
 
   const scheduled = countIn(result.records, 'scheduled');
