@@ -39,7 +39,8 @@ Exit codes:
 	cmd.Flags().BoolVar(&retry, "retry", false, "send them to their topic again")
 	cmd.Flags().BoolVar(&remove, "delete", false, "delete them permanently")
 	cmd.Flags().BoolVar(&removeSpares, "delete-payloads", false,
-		"delete the spool's copies of keys and values that were too large for the topic; replaying those jobs then needs --reread")
+		"if a dead letter was written without key and value, they follow later from the spool; "+
+			"cancel that, and delete them there")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		request := spoolrequest.Request("")
 		outcome := ""
