@@ -143,7 +143,7 @@ func (r *attackRig) works(t *testing.T) {
 	}
 	before := len(r.letters(t))
 	r.rejects(t, 1)
-	if got := len(r.letters(t)) - before; got != 1 {
+	if got := len(r.awaitLetters(t, before+1)) - before; got != 1 {
 		t.Errorf("Alice's Reject has %d letters", got)
 	}
 }

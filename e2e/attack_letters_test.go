@@ -108,7 +108,7 @@ func attackBreaker(t *testing.T, r *attackRig) {
 		r.same(t, user, m.Acknowledge(attack.Ack{Topic: r.id, Last: attackRecords - 1, Types: attack.Rejects}))
 		before := len(r.letters(t))
 		rejected := r.rejects(t, 2)
-		if got := r.letters(t)[before:]; len(got) != len(rejected) {
+		if got := r.awaitLetters(t, before+len(rejected))[before:]; len(got) != len(rejected) {
 			t.Errorf("a client %s has opened the breaker of Alice's group: of %d records that she rejected %d have letters", who, len(rejected), len(got))
 		}
 	}

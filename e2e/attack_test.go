@@ -19,6 +19,7 @@ import (
 	"github.com/ackproxy/ackproxy/e2e/deadletter"
 	"github.com/ackproxy/ackproxy/e2e/gateway"
 	"github.com/ackproxy/ackproxy/e2e/kafka"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
 // The users of the attacked brokers.
@@ -197,6 +198,17 @@ func (r *attackRig) letters(t *testing.T) (ids []string) {
 		id, _ := deadletter.Header(l, "ackproxy.dlq.id")
 		ids = append(ids, id)
 	}
+	return ids
+}
+
+// awaitLetters is letters, once there are n or 10 s have passed. A dead letter that the broker does not confirm in time
+// goes through the spool, and so arrives after its Reject.
+func (r *attackRig) awaitLetters(t *testing.T, n int) (ids []string) {
+	t.Helper()
+	_ = testkit.Until(within(t, 10*time.Second), "dead letters", func(context.Context) bool {
+		ids = r.letters(t)
+		return len(ids) >= n
+	}) // the caller says what is missing
 	return ids
 }
 
