@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/ackproxy/ackproxy/internal/kafka/topicname"
 	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/dlq/internal/history"
@@ -114,7 +115,7 @@ func TestLongestTopicNameFitsTheSpool(t *testing.T) {
 
 	r.keep(1)
 	q := r.request(1, reject(0, 0))
-	q.Partitions[0].Topic = strings.Repeat("x", maxTopicNameLen)
+	q.Partitions[0].Topic = strings.Repeat("x", topicname.MaxLen)
 
 	if v := r.decide(q); !hasSpooled(v, 1) {
 		t.Fatalf("verdict: got %+v, want 1 spooled dead letter", v)

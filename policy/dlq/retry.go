@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/internal/kafka/dlqname"
+	"github.com/ackproxy/ackproxy/internal/kafka/topicname"
 	"github.com/ackproxy/ackproxy/internal/wiring"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/dlq/letter"
@@ -78,7 +79,7 @@ func (c *Config) planRound(deadLetter *letter.Letter, to destination) *letter.Re
 		plan.NoRetry = letter.NoRetryWithoutPayload
 	case deadLetter.Topic == "":
 		plan.NoRetry = "the name of its topic was not known"
-	case !isLegalTopicName(dlqname.Scheduled(to.topic)) || !isLegalTopicName(target):
+	case !topicname.IsLegal(dlqname.Scheduled(to.topic)) || !topicname.IsLegal(target):
 		plan.NoRetry = "the name of its scheduled topic or retry topic would be too long"
 	default:
 		plan.Due = deadLetter.Time.Add(to.retry.Backoff.delayWithJitter(deadLetter, plan.Rounds))
@@ -145,7 +146,7 @@ func (r *Retry) findSource(group, topic string, match *Match) (source string, is
 
 // FindRetry is a redrive.FindRoute.
 func (c *Config) FindRetry(group, topic, principal string) (route redrive.Route, hasRetry bool) {
-	if group == "" || !isLegalTopicName(topic) {
+	if group == "" || !topicname.IsLegal(topic) {
 		return redrive.Route{}, false
 	}
 	to, err := c.resolveDestination(&letter.Letter{Group: group, Topic: topic, Principal: principal})

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/internal/kafka/dlqname"
+	"github.com/ackproxy/ackproxy/internal/kafka/topicname"
 	"github.com/ackproxy/ackproxy/internal/settings"
 	"github.com/ackproxy/ackproxy/internal/settings/pattern"
 	"github.com/ackproxy/ackproxy/policy/dlq/letter"
@@ -176,7 +177,7 @@ func (c *Config) checkRetryTopic(errs *settings.Mistakes, route RetryRoute) {
 	topics := strings.Count(template, topicPlaceholder)
 	switch {
 	case errs.Has(key):
-	case !isLegalTopicName(example):
+	case !topicname.IsLegal(example):
 		errs.Add(key, fmt.Sprintf("%q does not make the name of a topic", template),
 			"write letters, digits, dots, dashes, underscores, {group} and {topic}")
 	case template == topicPlaceholder:

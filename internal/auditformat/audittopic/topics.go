@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -15,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ackproxy/ackproxy/internal/kafka/kafkaclient"
+	"github.com/ackproxy/ackproxy/internal/kafka/topicname"
 	"github.com/ackproxy/ackproxy/internal/util/backoff"
 )
 
@@ -24,11 +24,9 @@ const extraIndexRetention = 24 * time.Hour
 // DefaultRetention is how long a new topic keeps its lines.
 const DefaultRetention = 7 * 24 * time.Hour
 
-var topicName = regexp.MustCompile(`^[a-zA-Z0-9._-]{1,243}$`)
-
 // CheckName returns an error if Kafka would refuse the name of the log topic or of its index.
 func CheckName(topic string) error {
-	if !topicName.MatchString(topic) || topic == "." || topic == ".." {
+	if !topicname.IsLegal(topic) || !topicname.IsLegal(topic+IndexSuffix) {
 		return fmt.Errorf(
 			"%.60q is not a valid topic name: it needs 1 to 243 letters, digits, dots, dashes or underscores", topic)
 	}

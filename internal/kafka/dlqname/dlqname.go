@@ -6,14 +6,19 @@ import (
 	"path"
 	"regexp"
 	"strings"
+
+	"github.com/ackproxy/ackproxy/internal/kafka/topicname"
 )
 
 var (
 	placeholders = strings.NewReplacer("{topic}", "?*", "{group}", "?*")
-	legal        = regexp.MustCompile(`^[\w.-]{1,249}$`)
-	// shortened matches a name that was cut to Kafka's maximum of 249 bytes, and ends with a hash.
-	shortened = regexp.MustCompile(`^.{232}-[0-9a-f]{16}$`)
+	endsWithHash = regexp.MustCompile(`-[0-9a-f]{16}$`)
 )
+
+// isShortened reports whether a name was cut to Kafka's maximum.
+func isShortened(topic string) bool {
+	return len(topic) == topicname.MaxLen && endsWithHash.MatchString(topic)
+}
 
 // Scheme is how a DLQ policy names its topics.
 type Scheme struct {
@@ -29,7 +34,7 @@ var Default = Scheme{Prefix: "dlq.", Templates: []string{"dlq.{topic}"}}
 func (s Scheme) UsualTopics(group, topic string) (names []string) {
 	for _, template := range s.Templates {
 		name := strings.NewReplacer("{topic}", topic, "{group}", group).Replace(template)
-		if legal.MatchString(name) {
+		if topicname.IsLegal(name) {
 			names = append(names, name)
 		}
 	}
@@ -47,7 +52,7 @@ func (s Scheme) Matches(topic string) bool {
 
 	for _, template := range s.Templates {
 		pattern := placeholders.Replace(template)
-		if start, _, varies := strings.Cut(template, "{"); varies && shortened.MatchString(topic) {
+		if start, _, varies := strings.Cut(template, "{"); varies && isShortened(topic) {
 			pattern = start + "*"
 		}
 		if matches, _ := path.Match(pattern, topic); matches { // topic names have no special characters

@@ -1,4 +1,4 @@
-// Package topicname has the rule that the audit log and plugins share about waiting for the name of a topic.
+// Package topicname says which names a topic can have, and when nobody should wait for the name of one.
 package topicname
 
 import "github.com/twmb/franz-go/pkg/kerr"

@@ -46,8 +46,7 @@ func (o loginOptions) withPrefix(prefix string) map[string]string {
 }
 
 var (
-	// javaName matches the names of options and classes. Other text may be a part of a secret.
-	javaName = regexp.MustCompile(`^[A-Za-z][\w.$]{0,200}$`)
+	javaName = regexp.MustCompile(`^[A-Za-z][\w.$]*$`)
 
 	// identityOption matches the options with which a client gets another identity. Only these names are certainly no
 	// part of a secret whose quotes are wrong.
@@ -60,6 +59,12 @@ var (
 	leftoverOption = regexp.MustCompile(`^(username|password|serviceName)$`)
 )
 
+// isJavaName reports whether the text can name an option or a class. Other text may be a part of a secret.
+func isJavaName(text string) bool {
+	const longest = 201
+	return len(text) <= longest && javaName.MatchString(text)
+}
+
 // refuseUnknownOptions reports the options that the pattern does not match.
 func (r *reader) refuseUnknownOptions(options loginOptions, known *regexp.Regexp, hint string) {
 	text := r.propertyValue(keyJAAS)
@@ -71,7 +76,7 @@ func (r *reader) refuseUnknownOptions(options loginOptions, known *regexp.Regexp
 		case known.MatchString(name), leftoverOption.MatchString(name):
 		case !identityOption.MatchString(name) && mayBeSecret(name):
 			hasHiddenName = true
-		case javaName.MatchString(name):
+		case isJavaName(name):
 			names = append(names, name)
 		default:
 			names = append(names, "an option with an invalid name")
@@ -118,7 +123,7 @@ func (r *reader) refuseOtherClasses(key, hint string, classes ...string) {
 
 func (r *reader) refuseClass(key, hint string) {
 	problem := "ackproxy cannot run this Java class"
-	if class := r.propertyValue(key); javaName.MatchString(class) {
+	if class := r.propertyValue(key); isJavaName(class) {
 		problem = "ackproxy cannot run the Java class " + class
 	}
 

@@ -15,6 +15,7 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/chaos/consumertest"
+	"github.com/ackproxy/ackproxy/internal/kafka/topicname"
 	"github.com/ackproxy/ackproxy/internal/settings"
 	"github.com/ackproxy/ackproxy/policy/chaos"
 )
@@ -76,7 +77,7 @@ func newChaosServeCmd() *cobra.Command {
 		case f.Changed("lock") && brokers != nil:
 			return cli.UsageErrorf(
 				"--lock is only for the embedded broker: set share.record.lock.duration.ms of the group instead")
-		case !topicNamePattern.MatchString(traffic.Topic):
+		case !topicname.IsLegal(traffic.Topic):
 			return cli.UsageErrorf("--topic: %s", topicHint)
 		case strings.TrimSpace(traffic.Group) == "":
 			return cli.UsageErrorf("--group: write the name of a share group")

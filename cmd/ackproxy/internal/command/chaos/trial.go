@@ -17,6 +17,7 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/chaos/consumertest"
+	"github.com/ackproxy/ackproxy/internal/kafka/topicname"
 	"github.com/ackproxy/ackproxy/internal/settings"
 	"github.com/ackproxy/ackproxy/policy/chaos"
 )
@@ -145,8 +146,6 @@ func (c *testCommand) run(args []string) error {
 	return c.runScenarios(reports)
 }
 
-var topicNamePattern = regexp.MustCompile(`^[\w.-]{1,249}$`)
-
 const topicHint = "write up to 249 letters, digits, dots, hyphens and underscores"
 
 func (c *testCommand) checkFlags() (err error) {
@@ -178,7 +177,7 @@ func (c *testCommand) checkFlags() (err error) {
 
 	c.OutputTopics = strings.Fields(strings.Join(c.OutputTopics, " "))
 	for _, name := range append([]string{c.topic, c.EvidenceTopic}, c.OutputTopics...) {
-		if name != "" && !topicNamePattern.MatchString(name) {
+		if name != "" && !topicname.IsLegal(name) {
 			return cli.UsageErrorf("%q is not the name of a topic: %s", name, topicHint)
 		}
 	}
@@ -243,7 +242,7 @@ func (c *testCommand) applyFlagsToScenario(s *chaos.Scenario, m *settings.Mistak
 	}
 
 	switch {
-	case !topicNamePattern.MatchString(s.Traffic.Topic):
+	case !topicname.IsLegal(s.Traffic.Topic):
 		m.Add("traffic.topic", "is not the name of a topic", topicHint)
 	case s.Traffic.Topic == c.EvidenceTopic:
 		m.Add("traffic.topic", "the input is no evidence of work",

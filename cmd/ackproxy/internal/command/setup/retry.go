@@ -70,7 +70,7 @@ func (s scope) checkRetryTargets() error {
 			continue
 		}
 		for _, name := range s.expandRetryTopic(template) {
-			if !topicPattern.MatchString(name) {
+			if !isTopicOrPrefix(name) {
 				return cli.UsageErrorf("--retry: %q does not make the name of a topic "+
 					"(write source, or retry.{group}.{topic})", template)
 			}
