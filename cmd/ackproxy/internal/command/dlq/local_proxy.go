@@ -2,6 +2,7 @@ package dlq
 
 import (
 	"cmp"
+	"os"
 	"slices"
 	"strings"
 
@@ -9,6 +10,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
 	"github.com/ackproxy/ackproxy/internal/inspect/source"
 	"github.com/ackproxy/ackproxy/internal/kafka/dlqname"
 	"github.com/ackproxy/ackproxy/internal/kafka/kafkaclient"
@@ -18,10 +20,20 @@ import (
 
 const nameBrokersHint = "Add --bootstrap-server ADDR, or -c with the proxy's configuration file"
 
+// localProxyURL refuses to guess a port if the environment says that there is none: a proxy at the usual port would be
+// somebody else's, and so would its dead letters.
+func localProxyURL(admin string) (string, error) {
+	listen := config.AdminAddr(os.Getenv("ACKPROXY_ADMIN_LISTEN"))
+	if admin == "" && listen == config.AdminNone {
+		return "", cli.UsageErrorf("no brokers were given, and ACKPROXY_ADMIN_LISTEN is none. %s", nameBrokersHint)
+	}
+	return cli.LocalAdminURL(admin)
+}
+
 // locationOfLocalProxy asks a proxy on this machine for its brokers. Any user can listen on a free admin port, so the
 // connection is built from the response alone: no credentials of a flag, a file or the environment can get into it.
 func (f *dlqFlags) locationOfLocalProxy(cmd *cobra.Command) (dlqLocation, error) {
-	baseURL, err := cli.LocalAdminURL(f.admin)
+	baseURL, err := localProxyURL(f.admin)
 	if err != nil {
 		return dlqLocation{}, err
 	}

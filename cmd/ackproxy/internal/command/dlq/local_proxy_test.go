@@ -136,6 +136,13 @@ func TestAdminPortsThatNameNoBrokers(t *testing.T) {
 	}
 }
 
+func TestNoProxyIsGuessedWithoutAnAdminPort(t *testing.T) {
+	wantParts(t, runBesideProxy(t, "none", nil, "inspect"), "ACKPROXY_ADMIN_LISTEN is none", "exit code 2")
+
+	admin, _ := fakeAdminPort(t, `[{"prefix":"dlq.","brokers":{"addresses":[%q]}}]`, withLetters(t, 1))
+	wantParts(t, runBesideProxy(t, "none", nil, "inspect", "--admin", admin), "1 failed record", "exit code 0")
+}
+
 func TestWarnsOfTheProxysSpool(t *testing.T) {
 	broker := withLetters(t, 0)
 	for spooled, wantsWarning := range map[int]bool{0: false, 2: true} {

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
 	"github.com/ackproxy/ackproxy/internal/inspect/source"
 	"github.com/ackproxy/ackproxy/internal/kafka/kafkaclient"
 	"github.com/ackproxy/ackproxy/internal/settings/pattern"
@@ -38,7 +37,7 @@ func (p localProxy) countSpooled(ctx context.Context) (count int) {
 
 // queryClusters returns what the proxy says about its brokers.
 func (p localProxy) queryClusters(ctx context.Context) []source.DLQCluster {
-	baseURL, err := cli.LocalAdminURL(p.admin)
+	baseURL, err := localProxyURL(p.admin)
 	if err != nil || len(p.brokers) == 0 || !source.IsOnThisMachine(baseURL) {
 		return nil
 	}
