@@ -13,6 +13,7 @@ type fieldError struct {
 	problem error  // a sentence without its subject
 }
 
+// Error names the field and its problem.
 func (e *fieldError) Error() string { return "field " + e.path + " " + e.problem.Error() }
 
 // inField puts a name before the path of an error. It returns nil for nil.

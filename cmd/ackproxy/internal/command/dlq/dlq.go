@@ -256,7 +256,7 @@ Filters, as in --filter topic=orders. A dead letter must match all of them:
   value                    the whole decoded value, with wildcards, as in value='*cus_1019*'
   value.PATH               one field of the value, as in value.customer.id=cus_1019
   template                 an error message as "dlq inspect" prints it, where <*> stands for a number
-  partition, offset        of the failed record; a retried job also matches those of its original record
+  partition, offset        of the failed record; a retried job also matches the position of its original record
   hops                     how often the job has become a dead letter
   older, newer             an age such as 12h or 7d, or a time such as 2026-01-15T09:30
 Write FILTER.in=a,b for one of several values, and FILTER!=a to exclude a value.

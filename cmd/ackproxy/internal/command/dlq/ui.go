@@ -66,7 +66,7 @@ Exit codes:
 	f := cmd.Flags()
 	f.StringVar(&u.listen, "listen", "127.0.0.1:0", "serve the page at `HOST:PORT`; port 0 chooses a free port")
 	f.StringSliceVar(&u.topics, "topic", nil,
-		"show only this dead-letter `TOPIC`, whatever its name; may be repeated (default dlq.*, or those of the dlq policy)")
+		"show only this dead-letter `TOPIC`, which can have any name; may be repeated (default: the topics of the dlq policy, or dlq.*)")
 	f.BoolVar(&u.page.Access.ReadOnly, "read-only", false, "offer no replay and no discard")
 	f.BoolVar(&u.page.Access.AllowsEdit, "allow-edit", false, "let users correct a job's value before they replay it")
 	f.StringVar(&u.secretFile, "secret-file", "", "accept requests only from a login proxy, which must send the secret in `FILE`")

@@ -103,7 +103,7 @@ type scanResult struct {
 }
 
 // findNewestMatches returns the newest records that meet all conditions, oldest first. It reads all partitions even for
-// a key, because producers differ in how they choose one. If the topic has none, it returns those of findElsewhere.
+// a key, because producers differ in how they choose one. If the topic has none, it calls findElsewhere.
 func (s *search) findNewestMatches(
 	cmd *cobra.Command,
 	topic *kafkalog.Topic,

@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	// maxRunningSearches bounds the memory of their fetches, and maxSearches that of their hits.
+	// maxRunningSearches bounds the memory for fetches, and maxSearches bounds the memory for hits.
 	maxRunningSearches, maxSearches = 3, 50
 	// A search pauses when no page asks for it, and is forgotten later, since a registry may be back by then.
 	searchPauseAfter, searchMaxIdle = 4 * time.Second, time.Minute

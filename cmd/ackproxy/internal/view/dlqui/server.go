@@ -128,6 +128,7 @@ type requestError struct {
 	text   string
 }
 
+// Error returns the sentence.
 func (e *requestError) Error() string { return e.text }
 
 func refuse(status int, text string) error { return &requestError{status: status, text: text} }
