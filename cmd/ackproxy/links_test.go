@@ -13,7 +13,6 @@ var (
 	fence   = regexp.MustCompile("(?ms)^```.*?^```$")
 	heading = regexp.MustCompile(`(?m)^#+ +(.+)$`)
 	links   = regexp.MustCompile(`\]\(([^)\s]+)\)`)
-	alias   = regexp.MustCompile(`<a id="([^"]+)">`)
 	dropped = regexp.MustCompile(`[^\p{L}\p{N}\-_ ]`)
 )
 
@@ -23,14 +22,11 @@ func anchor(heading string) string {
 	return strings.ReplaceAll(dropped.ReplaceAllString(strings.ToLower(strings.TrimSpace(text)), ""), " ", "-")
 }
 
-// anchorsOf returns the anchors of a page's headings, and the aliases that keep the links to a renamed heading working.
+// anchorsOf returns the anchors of a page's headings.
 func anchorsOf(page string) map[string]bool {
 	anchors := map[string]bool{}
 	for _, h := range heading.FindAllStringSubmatch(fence.ReplaceAllString(page, ""), -1) {
 		anchors[anchor(h[1])] = true
-	}
-	for _, match := range alias.FindAllStringSubmatch(page, -1) {
-		anchors[match[1]] = true
 	}
 	return anchors
 }

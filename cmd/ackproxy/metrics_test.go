@@ -43,28 +43,17 @@ func withAll(t *testing.T, upstream string) string {
 
 const metricsIntro = `# Metrics
 
-Prometheus reads the metrics of ackproxy from ` + "`http://127.0.0.1:9464/metrics`" + `. The setting ` +
-	"`admin.listen`" + ` changes the address.
-The table lists all metrics of ackproxy. The metrics for policies, plugins and fault injection exist only if you use these features. The standard Go metrics (` +
-	"`go_*`, `process_*`" + `) are there too.
-A group's [retry topic](../retry.md) counts under its source topic, except in the metrics that have a partition.
+A proxy serves its metrics at ` + "`/metrics` on `admin.listen`, and only `ackproxy live` serves `ackproxy_fleet_*`" +
+	`. [Alerts](../alerts.md) and [dashboards](../../deploy/grafana) are ready to use. ` + "`make docs`" + ` writes this page.
 
-- [Alerts](../alerts.md) are ready to use, and each alert has a runbook.
-- [deploy/grafana](../../deploy/grafana) has dashboards for share groups, dead letters and the proxy itself.
-
-` + "`make docs`" + ` writes this page from the source.
+- The metrics for policies, plugins and fault injection exist only if you use these features.
+- A group's [retry topic](../retry.md) counts under its source topic, except in the metrics that have a partition.
+- The labels ` + "`group` and `topic` are `_unconfirmed`" + ` until the broker has confirmed them. ackproxy keeps the 1,000 most recently used pairs.
 
 ## Hold times and locks
 
-A *hold time* is the time from a record's delivery to its acknowledgement. The metrics for hold times, redeliveries, expired locks and ages count only records that a broker has delivered over the connection that
-refers to them. Each record counts once per delivery. These metrics need no audit sink.
-
-- A record that is never acknowledged has no hold time, and counts as expired. So does a record that is acknowledged more than a
-  minute after its lock expired. ` + "`ackproxy report`" + ` includes both in its hold times.
-- If a slow member gets its own expired records again, its acknowledgement counts as late. Its hold time counts from the new
-  delivery, as the broker's lock does.
-- Transaction markers do not count, as far as the proxy [sees them](audit.md#deliveries-and-locks). Only the age of the
-  oldest held record includes a marker, until the client reports it or its lock ends.
+A *hold time* is the time from a record's delivery to its acknowledgement. A record that is not acknowledged within a minute after its lock expired has no hold time, and counts as expired.
+Transaction markers do not count, as far as the proxy [sees them](audit.md#deliveries-and-locks).
 
 ## All metrics
 
@@ -103,7 +92,8 @@ func TestMetricsPage(t *testing.T) {
 				labels = append(labels, "`"+name+"`")
 			}
 		}
-		rows[m[1]] = fmt.Sprintf("| `%s` | %s | %s |\n", m[1], strings.Join(labels, ", "), m[2])
+		help := strings.TrimSuffix(m[2], " Only from ackproxy live.") // the introduction says that
+		rows[m[1]] = fmt.Sprintf("| `%s` | %s | %s |\n", m[1], strings.Join(labels, ", "), help)
 	}
 
 	compareDocument(t, "../../docs/reference/metrics.md",
