@@ -6,9 +6,11 @@ import (
 	"context"
 	"flag"
 	"fmt"
+	"math"
 	"os"
 	"regexp"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -31,8 +33,11 @@ func check(t *testing.T, err error) {
 // chartsPolicy is what the value deadLetters of the injection chart gives a sidecar.
 const chartsPolicy = `{"name":"dlq","builtin":"dlq","config":{"create":{}}}`
 
-// Two sidecars have the manual's settings for TLS and for dead letters, and the broker refuses their dead letters. One
-// outlives the outage. The pod of the other is deleted.
+// spoolingPolicy spools denied dead letters even in a pod, where the default pauses the group.
+const spoolingPolicy = `{"name":"dlq","builtin":"dlq","config":{"on_failure":["spool","release","forward"]}}`
+
+// Three sidecars have the manual's settings for TLS, and the broker refuses their dead letters. One has the chart's
+// policy, and pauses its group. The others spool: one outlives the outage, and the pod of the other is deleted.
 func TestLongOutage(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), *outage+10*time.Minute)
 	defer cancel()
@@ -44,12 +49,12 @@ func TestLongOutage(t *testing.T) {
 	denial := kadm.NewACLs().Deny("User:sidecar").DenyHosts().Topics("dlq.").Operations(kadm.OpAll).ResourcePatternType(kadm.ACLPatternPrefixed)
 	check(t, c.Allow(ctx, denial))
 
-	start := func(topic string) *gateway.Gateway {
+	start := func(topic, policy string) *gateway.Gateway {
 		_, err := c.CreateTopic(ctx, topic, 1)
 		check(t, err)
 		check(t, c.ShareGroup(ctx, topic, nil))
 		g, err := gateway.Start(ctx, gateway.Options{Upstream: c.At(kafka.MTLS), Brokers: 1, Dir: t.TempDir(), Env: []string{
-			"ACKPROXY_EXTRA_POLICY=" + chartsPolicy,
+			"ACKPROXY_EXTRA_POLICY=" + policy,
 			"ACKPROXY_UPSTREAM_TLS_ENABLED=true", "ACKPROXY_UPSTREAM_TLS_CA=" + c.CAFile(),
 			"ACKPROXY_UPSTREAM_TLS_CERT=" + c.Certificate("sidecar"), "ACKPROXY_UPSTREAM_TLS_KEY=" + c.Certificate("sidecar"),
 			"ACKPROXY_STATE_EPHEMERAL=true", "ACKPROXY_DRAIN_GRACE_PERIOD=10s",
@@ -69,10 +74,15 @@ func TestLongOutage(t *testing.T) {
 			}
 		}
 	}
-	lives, deleted := start("lives"), start("deleted")
+	lives, deleted := start("lives", spoolingPolicy), start("deleted", spoolingPolicy)
+	pauses := start("pauses", chartsPolicy)
+	stopRejecting := keepRejecting(ctx, pauses, "pauses")
+	defer stopRejecting()
+
 	rejected := 0
 	for end := time.Now().Add(*outage); time.Now().Before(end); rejected += batch {
 		reject(lives, "lives")
+		check(t, c.Produce(ctx, "pauses", 1, batch))
 		check(t, kafka.Sleep(ctx, *outage/60)) // the pace of the load
 	}
 
@@ -94,12 +104,58 @@ func TestLongOutage(t *testing.T) {
 		return err == nil && sums["ackproxy_dlq_spool_bytes"] == 0
 	}))
 	check(t, lives.Stop())
-	ends, err := c.Admin().ListEndOffsets(ctx, "dlq.lives")
-	check(t, err)
-	arrived := 0
-	ends.Each(func(o kadm.ListedOffset) { arrived += int(o.Offset) })
-	t.Logf("outage=%v rejected=%d arrived=%d", *outage, rejected, arrived)
-	if arrived != rejected {
-		t.Error("not every rejected record has one dead letter")
+
+	// countLetters counts failed records, and the further dead letters that they have.
+	countLetters := func(topic string) (records, duplicates int) {
+		letters, err := deadletter.Read(ctx, pauses.Bootstrap(), topic)
+		check(t, err)
+		ids := map[string]bool{}
+		for _, letter := range letters {
+			for _, header := range letter.Headers {
+				if header.Key == "ackproxy.dlq.id" {
+					ids[string(header.Value)] = true
+				}
+			}
+		}
+		return len(ids), len(letters) - len(ids)
+	}
+	check(t, pauses.Until(ctx, "the end of the paused group's backlog", func(context.Context) bool {
+		lag, err := c.ShareLag(ctx, "pauses", "pauses", 1)
+		return err == nil && lag == 0
+	}))
+	highestCount := stopRejecting()
+
+	spooled, spooledTwice := countLetters("dlq.lives")
+	paused, pausedTwice := countLetters("dlq.pauses")
+	check(t, pauses.Stop())
+	t.Logf("outage=%v rejected=%d spooled=%d after_the_pause=%d duplicates=%d highest_delivery_count=%d",
+		*outage, rejected, spooled, paused, spooledTwice+pausedTwice, highestCount)
+	if spooled != rejected || spooledTwice > 0 {
+		t.Error("not every record that went through the spool has one dead letter")
+	}
+	if paused != rejected {
+		t.Error("not every record of the paused group has a dead letter")
+	}
+	if highestCount < 2 || highestCount > 3 {
+		t.Errorf("the paused group got a record %d times, want it to lose one or two attempts", highestCount)
+	}
+}
+
+// keepRejecting runs a member until stop, which returns the highest delivery count that the member has seen.
+func keepRejecting(ctx context.Context, g *gateway.Gateway, topic string) (stop func() int32) {
+	ctx, cancel := context.WithCancel(ctx)
+	var highestCount int32
+	var member sync.WaitGroup
+	member.Go(func() {
+		consumer := deadletter.Consumer{Bootstrap: g.Bootstrap(), Group: topic, Topic: topic, Carrier: deadletter.OnShareAcknowledge}
+		records, _ := consumer.Settle(ctx, math.MaxInt) // after an earlier error, dead letters are missing
+		for _, r := range records {
+			highestCount = max(highestCount, r.DeliveryCount())
+		}
+	})
+	return func() int32 {
+		cancel()
+		member.Wait()
+		return highestCount
 	}
 }

@@ -30,7 +30,8 @@ const neverStarts = `{apiVersion: v1, kind: Pod, metadata: {name: %s, labels: {a
 func TestAlerts(t *testing.T) {
 	node(t)
 	c, dir := beforeRecipe(t)
-	paste(t, dir, "helm install inject")
+	script(t, dir, strings.Replace(block(t, "helm install inject"),
+		"deadLetters: {enabled: true}", "deadLetters: {enabled: true, config: {"+spoolsWhileDenied+"}}", 1))
 	paste(t, dir, "until kubectl run probe")
 	run(t, "", "kubectl", "wait", "--for", "delete", "--timeout", "120s", "pod", "-l", "app=billing,!ackproxy.io/inject")
 	// The Prometheus Operator makes the same of the chart's PodMonitor.

@@ -78,7 +78,7 @@ func (o *onCall) install(t *testing.T) {
 	values := strings.NewReplacer(
 		"monitoring: {enabled: true}\n", "",
 		"ackproxy}\n", "ackproxy, tag: previous}\n",
-		"deadLetters: {enabled: true}", "deadLetters: {enabled: true, config: {too_large: on_failure, infer: true}}",
+		"deadLetters: {enabled: true}", "deadLetters: {enabled: true, config: {too_large: on_failure, "+spoolsWhileDenied+"}}",
 	)
 	script(t, o.dir, values.Replace(block(t, "helm install inject")))
 	o.setRules(t, "billing", firstRules)
@@ -178,6 +178,10 @@ func (o *onCall) stageTrouble(t *testing.T) {
 	o.pods["DeadLetterTopicUnreachable"] = waiting.FindStringSubmatch(out)[1]
 	o.pods["DeadLetterSpoolUnusable"] = o.pods["DeadLetterTopicUnreachable"]
 	script(t, o.dir, "until kubectl logs "+o.pods["DeadLetterTopicUnreachable"]+" -c ackproxy | grep -q 'wait in the spool'; do sleep 1; done")
+	spool := script(t, o.dir, "deploy/kubernetes/beside.sh default/"+o.pods["DeadLetterTopicUnreachable"]+" dlq inspect --spool /var/lib/ackproxy/dlq-dlq")
+	if !regexp.MustCompile(`dlq\.orders .*spool`).MatchString(spool) {
+		t.Errorf("beside a pod with waiting dead letters, got:\n%s\nwant a row for its spool", spool)
+	}
 	_, err := o.Admin().DeleteACLs(t.Context(), denial)
 	check(t, err)
 

@@ -29,6 +29,9 @@ import (
 
 const partitions = 2
 
+// spoolsWhileDenied lets a test fill the spool of a pod with an ACL. By default, the group would pause instead.
+const spoolsWhileDenied = "on_failure: [spool, release, forward]"
+
 // billing is what a user has before the recipe: a consumer that uses TLS itself, and rejects a tenth of the records.
 const billing = `
 apiVersion: apps/v1
@@ -254,12 +257,15 @@ func recipe(t *testing.T) {
 	auditsAndKeeps(t, c, dir)
 }
 
-// auditsAndKeeps gives billing work, with an outage of the dead-letter topic, and runs the manual's commands for the result.
+// auditsAndKeeps gives billing work, while the dead-letter topic is denied for a time, and runs the manual's commands for the result.
 func auditsAndKeeps(t *testing.T, c *kafka.Cluster, dir string) {
 	total := 0
-	work := func() {
+	produce := func() {
 		check(t, c.Produce(t.Context(), "orders", partitions, 200))
 		total += partitions * 200
+	}
+	work := func() {
+		produce()
 		testkit.Within(t, 3*time.Minute, "billing settles all records", func() bool {
 			lag, err := c.ShareLag(t.Context(), "billing", "orders", partitions)
 			return err == nil && lag == 0 && len(settled(t)) == total
@@ -275,15 +281,15 @@ func auditsAndKeeps(t *testing.T, c *kafka.Cluster, dir string) {
 	denial := kadm.NewACLs().Deny("User:*").DenyHosts().Topics("dlq.orders").Operations(kadm.OpWrite).ResourcePatternType(kadm.ACLPatternLiteral)
 	check(t, c.Allow(t.Context(), kadm.NewACLs().Allow("User:*").AllowHosts().Topics("dlq.orders").Operations(kadm.OpAll).ResourcePatternType(kadm.ACLPatternLiteral), denial))
 	before := letters()
-	work()
+	produce()
+	testkit.Within(t, 3*time.Minute, "a pause of billing, because the spool of a pod is no place for a denied dead letter", func() bool {
+		return strings.Contains(script(t, dir, "kubectl ackproxy status"), "TOPIC_AUTHORIZATION_FAILED")
+	})
 	if during := letters(); before == 0 || during != before {
 		t.Errorf("%d dead letters before the outage, and %d at its end", before, during)
 	}
 	out := script(t, dir, strings.Replace(block(t, "beside.sh"), "--online", "--online || echo exit status $?", 1))
 	t.Log(out)
-	if !regexp.MustCompile(`dlq\.orders +spool `).MatchString(out) { // each pod has one partition
-		t.Error("the spool of a pod is not shown")
-	}
 	if !regexp.MustCompile(`problem: .*dlq\.orders(?s:.*)exit status 1`).MatchString(out) {
 		t.Error("validate beside the sidecar does not name the topic that it may not write")
 	}
