@@ -3,7 +3,9 @@
 package e2e
 
 import (
+	"bytes"
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -82,11 +84,23 @@ func testSwappedAddresses(t *testing.T) {
 	startedAt := time.Now()
 
 	for i, kind := range client.Kinds {
+		if hasLostResponse(t, r.proxied[i]) || hasLostResponse(t, r.direct[i]) {
+			t.Logf("swapped, %s: not measured, because the client has lost a response while it bootstrapped again", kind)
+			continue
+		}
 		proxied := r.awaitBothBrokers(r.proxied[i], startedAt)
 		direct := r.awaitBothBrokers(r.direct[i], startedAt)
 		t.Logf("swapped, %s: direct %v, proxied %v", kind, direct, proxied)
 	}
 	r.awaitWrites(startedAt)
+}
+
+// hasLostResponse recognises a race in Java 4.4.0, with or without a proxy. When it reaches the wrong broker, it closes all
+// connections. If it has just read a response from one of them, it throws, and never fetches from that broker again.
+func hasLostResponse(t *testing.T, consumer *client.Client) bool {
+	log, err := os.ReadFile(consumer.Log)
+	noError(t, err)
+	return bytes.Contains(log, []byte("IllegalStateException: There are no in-flight requests for node"))
 }
 
 func newContainerRig(t *testing.T, ips ...string) *containerRig {
