@@ -12,7 +12,7 @@
 # Of the checks that mostly wait, it runs four side by side, and then two of the busy ones, each list in its order: the
 # longest first. Any other check runs alone. That is the place for one that fills the machine, because others have deadlines.
 WAITING = k8s-pods rules logins slow-brokers long-outage slow-dns keycloak withhold advice quiet
-BUSY = audit-truth retries frameworks k8s-api fleet chaos-fixtures chaos-spring simulation memory-limit \
+BUSY = audit-truth retries frameworks k8s-api fleet chaos-fixtures chaos-spring simulation \
   redrive crash dlq-ui-team chaos-runs restart incidents audit-faults machine-faults plugin-kill topic-names test-opensearch
 RUNS ?= 100
 
