@@ -25,4 +25,5 @@ require_image() {
   require_image 'the chart ackproxy'
 .ci/tool helm template helm/ackproxy-inject --kube-version 1.34 --set 'operator.enabled=true,operator.cluster.bootstrap={kafka:9092}' |
   require_image 'the chart ackproxy-inject'
-require_image 'ackproxy inject' <cmd/ackproxy/internal/inject/sidecar.yaml
+# The chart's values follow the container, and have the empty image of the login proxy.
+sed '/^[a-z]/{/^container:/!q}' cmd/ackproxy/internal/inject/sidecar.yaml | require_image 'ackproxy inject'
