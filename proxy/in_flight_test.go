@@ -243,3 +243,43 @@ func TestLongestFetchWaitIgnoresOtherGroups(t *testing.T) {
 		t.Errorf("longestFetchWait() = %v, want 1s", got)
 	}
 }
+
+func TestWhenABrokerCountsAsStalled(t *testing.T) {
+	t.Parallel()
+	const sentAfterOpen = time.Hour
+	member := new(leases.Member)
+	ack := exchange{member: member, sentAfterOpen: sentAfterOpen}
+	fetch := exchange{member: member, sentAfterOpen: sentAfterOpen, maxWaitMs: 20_000}
+
+	for name, c := range map[string]struct {
+		sent     []exchange
+		isUnread bool // the client has not read the first response
+		waited   time.Duration
+		want     bool
+	}{
+		"no request":                  {waited: time.Minute},
+		"a prompt acknowledgement":    {sent: []exchange{ack}, waited: time.Second},
+		"a late acknowledgement":      {sent: []exchange{ack}, waited: 5 * time.Second, want: true},
+		"a fetch within its wait":     {sent: []exchange{fetch}, waited: 21 * time.Second},
+		"a late fetch":                {sent: []exchange{fetch}, waited: 25 * time.Second, want: true},
+		"a request without a member":  {sent: []exchange{{}}, waited: time.Minute},
+		"a client that does not read": {sent: []exchange{fetch, ack}, isUnread: true, waited: time.Minute},
+		"a late second request":       {sent: []exchange{{}, ack}, waited: 5 * time.Second, want: true},
+	} {
+		queue := new(inFlightQueue).init(len(c.sent), nil)
+		for _, x := range c.sent {
+			if _, err := queue.push(x, false); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if c.isUnread {
+			if _, err := queue.markOldestResponded(0); err != nil {
+				t.Fatal(err)
+			}
+		}
+
+		if got := queue.isBrokerStalled(sentAfterOpen + c.waited); got != c.want {
+			t.Errorf("%s: got %t, want %t", name, got, c.want)
+		}
+	}
+}

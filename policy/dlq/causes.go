@@ -1,12 +1,18 @@
 package dlq
 
 import (
+	"slices"
+
 	"github.com/ackproxy/ackproxy/internal/wiring"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/dlq/letter"
 )
 
-const messageEndNotLogged = letter.MessageAtLimit + " The proxy was killed during the last attempt."
+const (
+	messageEndNotLogged  = letter.MessageAtLimit + " The proxy was killed during the last attempt."
+	messageBrokerStalled = letter.MessageAtLimit +
+		" The consumer's connection closed during the last attempt, while the broker did not respond."
+)
 
 // lapseMessages say in words how a last delivery has ended.
 var lapseMessages = map[policy.LapseReason]string{
@@ -19,10 +25,15 @@ var lapseMessages = map[policy.LapseReason]string{
 }
 
 // describeLapse returns the cause and the message of a dead letter.
-func describeLapse(why policy.LapseReason) (cause, message string) {
-	words, isKnown := lapseMessages[why]
+func describeLapse(l *policy.Lapse) (cause, message string) {
+	words, isKnown := lapseMessages[l.Why]
 	if !isKnown { // a plugin's proxy may be newer
 		return "", letter.MessageAtLimit
 	}
-	return wiring.LeaseReasons[why], letter.MessageAtLimit + " " + words
+
+	cause = wiring.LeaseReasons[l.Why]
+	if l.BrokerStalled && !slices.Contains(blamelessCauses, cause) {
+		return letter.CauseBrokerStalled, messageBrokerStalled
+	}
+	return cause, letter.MessageAtLimit + " " + words
 }

@@ -118,7 +118,7 @@ func (p *Policy) Lapsed(l *policy.Lapse) {
 	group := p.groups.Current(l.Group)
 	for _, a := range l.Acquired {
 		lapsed := p.newDeliveryEntry(&l.Delivery, &a)
-		lapsed.Letter.Cause, lapsed.Letter.Message = describeLapse(l.Why)
+		lapsed.Letter.Cause, lapsed.Letter.Message = describeLapse(l)
 		lapsed.Records = l.Records
 		lapsed.IfGivenUp = ifGivenUp
 

@@ -42,12 +42,14 @@ var (
 		wiring.LeaseReasons[policy.BrokerClosed],
 		wiring.LeaseReasons[policy.LeaderChanged],
 		letter.CauseEndNotLogged,
+		letter.CauseBrokerStalled,
 	}
 	// undecidedCauses end a last delivery whose job may still be accepted.
 	undecidedCauses = []string{
 		wiring.LeaseReasons[policy.LockExpired],
 		wiring.LeaseReasons[policy.BrokerClosed],
 		wiring.LeaseReasons[policy.LeaderChanged],
+		letter.CauseBrokerStalled,
 	}
 )
 

@@ -119,6 +119,7 @@ func TestWhichFailuresGetARound(t *testing.T) {
 		{"release", failedJob(letter.LockExpiredAtLimit, event.ReasonProxyStopped), 15 * time.Second},
 		{"release", failedJob(letter.LockExpiredAtLimit, letter.CauseEndNotLogged), 15 * time.Second},
 		{"release", failedJob(letter.LockExpiredAtLimit, event.ReasonBrokerClosed), lateAcceptWait},
+		{"release", failedJob(letter.LockExpiredAtLimit, letter.CauseBrokerStalled), lateAcceptWait},
 		{"reject", failedJob(letter.ClientReject, ""), 15 * time.Second},
 		{"reject", failedJob(letter.ReleaseAtLimit, ""), 0},
 		{"policy", failedJob(letter.ByPolicy, ""), 15 * time.Second},

@@ -65,6 +65,7 @@ func LapseToProto(l *policy.Lapse) *policyv1.Lapse {
 		Reason:          policyv1.LapseReason(l.Why) + 1,
 		Noticed:         timeToProto(l.At),
 		NewLeaderUnseen: l.NewLeaderUnseen,
+		BrokerStalled:   l.BrokerStalled,
 	}
 }
 
@@ -79,6 +80,7 @@ func LapseFromProto(m *policyv1.Lapse) (*policy.Lapse, error) {
 		Why:             policy.LapseReason(m.GetReason() - 1),
 		At:              timeFromProto(m.GetNoticed()),
 		NewLeaderUnseen: m.GetNewLeaderUnseen(),
+		BrokerStalled:   m.GetBrokerStalled(),
 	}, nil
 }
 

@@ -604,16 +604,18 @@ class Delivery(_message.Message):
     def __init__(self, connection: _Optional[_Union[Connection, _Mapping]] = ..., principal: _Optional[_Union[Principal, _Mapping]] = ..., software: _Optional[str] = ..., client_id: _Optional[str] = ..., group_id: _Optional[str] = ..., member_id: _Optional[str] = ..., topic_id: _Optional[bytes] = ..., topic: _Optional[str] = ..., partition: _Optional[int] = ..., acquired: _Optional[_Iterable[_Union[Acquisition, _Mapping]]] = ..., markers: _Optional[_Iterable[int]] = ..., throttle: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ..., delivery_limit: _Optional[_Union[DeliveryLimit, _Mapping]] = ...) -> None: ...
 
 class Lapse(_message.Message):
-    __slots__ = ("delivery", "reason", "noticed", "new_leader_unseen")
+    __slots__ = ("delivery", "reason", "noticed", "new_leader_unseen", "broker_stalled")
     DELIVERY_FIELD_NUMBER: _ClassVar[int]
     REASON_FIELD_NUMBER: _ClassVar[int]
     NOTICED_FIELD_NUMBER: _ClassVar[int]
     NEW_LEADER_UNSEEN_FIELD_NUMBER: _ClassVar[int]
+    BROKER_STALLED_FIELD_NUMBER: _ClassVar[int]
     delivery: Delivery
     reason: LapseReason
     noticed: _timestamp_pb2.Timestamp
     new_leader_unseen: bool
-    def __init__(self, delivery: _Optional[_Union[Delivery, _Mapping]] = ..., reason: _Optional[_Union[LapseReason, str]] = ..., noticed: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., new_leader_unseen: _Optional[bool] = ...) -> None: ...
+    broker_stalled: bool
+    def __init__(self, delivery: _Optional[_Union[Delivery, _Mapping]] = ..., reason: _Optional[_Union[LapseReason, str]] = ..., noticed: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., new_leader_unseen: _Optional[bool] = ..., broker_stalled: _Optional[bool] = ...) -> None: ...
 
 class Reply(_message.Message):
     __slots__ = ("state", "after", "error_code", "error_message", "lock_timeout_ms", "partitions")

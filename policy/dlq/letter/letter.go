@@ -81,6 +81,10 @@ type Letter struct {
 // CauseEndNotLogged is the Cause of a delivery that has ended with its proxy, and so has no reason in the audit log.
 const CauseEndNotLogged = "end_not_logged"
 
+// CauseBrokerStalled is the Cause of a delivery whose consumer gave up waiting for the broker. The audit log has only
+// what followed from that, such as connection_closed.
+const CauseBrokerStalled = "broker_stalled"
+
 // ID identifies duplicates. It consists of the group, topic id, partition and offset, separated by slashes. Only the
 // group may itself contain slashes.
 func (l *Letter) ID() string {

@@ -14,6 +14,7 @@ type Connection struct {
 	tracker             *Tracker
 	hasFetched          atomic.Bool // the client has sent a ShareFetch over it
 	hasAbandonedRequest atomic.Bool // it has closed before the response to a request
+	hasStalledBroker    atomic.Bool // that response was seconds late
 
 	// mu guards the rest, and the members with their partitions and blobs.
 	mu       sync.Mutex

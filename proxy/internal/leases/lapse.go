@@ -61,6 +61,10 @@ func (leases *partitionLeases) markLapsed(reason policy.LapseReason, selects fun
 	leases.queueLapseReport(policy.Lapse{Why: policy.LeaderChanged, NewLeaderUnseen: true}, voidWithoutNewLeader)
 }
 
+// RecordStalledBroker records that the client has closed the connection while the broker's response was seconds late.
+// Clients drop the acknowledgements of such a connection, so it also explains the locks that expire later.
+func (c *Connection) RecordStalledBroker() { c.hasStalledBroker.Store(true) }
+
 // queueLapseReport completes a report to the observers, and queues it. unlockAndReportLapses sends it.
 func (leases *partitionLeases) queueLapseReport(l policy.Lapse, ended []policy.Acquisition) {
 	if len(ended) > 0 {
@@ -71,6 +75,7 @@ func (leases *partitionLeases) queueLapseReport(l policy.Lapse, ended []policy.A
 		l.Partition = leases.partition.Index
 		l.Acquired = ended
 		l.Records = leases.member
+		l.BrokerStalled = leases.member.connection.hasStalledBroker.Load()
 		leases.member.connection.lapses = append(leases.member.connection.lapses, l)
 	}
 }

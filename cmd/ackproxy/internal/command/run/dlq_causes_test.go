@@ -5,6 +5,8 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/clitest"
 )
 
@@ -30,6 +32,34 @@ func TestLetterOfACrashNamesItsCauseAndClient(t *testing.T) {
 				t.Errorf("got %s, want %q", shown, want)
 			}
 		}
+	})
+}
+
+// franz-go closes its connection when a fetch is some seconds late, and the broker then archives a last delivery.
+func TestJobGetsARoundIfItsConsumerGaveUpOnTheBroker(t *testing.T) {
+	inBothForms(t, func(t *testing.T, as form) {
+		r := newDefaultsRig(t)
+		r.start(as, "retry: {to: source, scheduler: false}", "")
+		crash := deliver(t, r.Address, 2, 1)
+		defer crash()
+
+		r.broker.ControlKey(int16(kmsg.ShareFetch), func(kmsg.Request) (kmsg.Response, error, bool) {
+			r.broker.KeepControl()
+			return nil, nil, true // no response
+		})
+		got := r.awaitLetterIn("ackproxy-scheduled.dlq.orders")
+		if got["ackproxy.dlq.cause"] != "broker_stalled" || got["ackproxy.dlq.due"] == "" {
+			t.Errorf("got the dead letter %v, want the cause broker_stalled, and a due time", got)
+		}
+	})
+}
+
+func TestJobGetsNoRoundIfItsConsumerCrashed(t *testing.T) {
+	inBothForms(t, func(t *testing.T, as form) {
+		r := newDefaultsRig(t)
+		r.start(as, "retry: {to: source, scheduler: false}", "")
+		deliver(t, r.Address, 2, 1)()
+		r.wantCause("connection_closed", "as after a crash")
 	})
 }
 

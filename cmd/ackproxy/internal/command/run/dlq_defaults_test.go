@@ -80,11 +80,19 @@ func (r *defaultsRig) countLetters() int64 {
 // awaitLetter returns the value and the headers of the first dead letter.
 func (r *defaultsRig) awaitLetter() map[string]string {
 	r.t.Helper()
-	testkit.Eventually(r.t, "a dead letter", func() bool { return r.countLetters() > 0 })
+	return r.awaitLetterIn("dlq.orders")
+}
+
+func (r *defaultsRig) awaitLetterIn(topic string) map[string]string {
+	r.t.Helper()
+	testkit.Eventually(r.t, "a dead letter in "+topic, func() bool {
+		partition := r.broker.PartitionInfo(topic, 0)
+		return partition != nil && partition.HighWatermark > 0
+	})
 	ctx, cancel := context.WithTimeout(r.t.Context(), clitest.Timeout)
 	defer cancel()
 
-	records := r.client(kgo.ConsumeTopics("dlq.orders")).PollFetches(ctx).Records()
+	records := r.client(kgo.ConsumeTopics(topic)).PollFetches(ctx).Records()
 	if len(records) == 0 {
 		r.t.Fatal("the dead letter cannot be read")
 	}

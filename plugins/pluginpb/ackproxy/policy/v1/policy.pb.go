@@ -22,14 +22,13 @@
 package policyv1
 
 import (
-	reflect "reflect"
-	sync "sync"
-	unsafe "unsafe"
-
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	durationpb "google.golang.org/protobuf/types/known/durationpb"
 	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
+	reflect "reflect"
+	sync "sync"
+	unsafe "unsafe"
 )
 
 const (
@@ -3296,8 +3295,10 @@ type Lapse struct {
 	Noticed *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=noticed,proto3" json:"noticed,omitempty"`
 	// Set for LAPSE_REASON_LEADER_CHANGED if ackproxy has seen no delivery of the new leader.
 	NewLeaderUnseen bool `protobuf:"varint,4,opt,name=new_leader_unseen,json=newLeaderUnseen,proto3" json:"new_leader_unseen,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// The client had closed the connection of the delivery while the broker's response to it was seconds late.
+	BrokerStalled bool `protobuf:"varint,5,opt,name=broker_stalled,json=brokerStalled,proto3" json:"broker_stalled,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Lapse) Reset() {
@@ -3354,6 +3355,13 @@ func (x *Lapse) GetNoticed() *timestamppb.Timestamp {
 func (x *Lapse) GetNewLeaderUnseen() bool {
 	if x != nil {
 		return x.NewLeaderUnseen
+	}
+	return false
+}
+
+func (x *Lapse) GetBrokerStalled() bool {
+	if x != nil {
+		return x.BrokerStalled
 	}
 	return false
 }
@@ -4449,12 +4457,13 @@ const file_ackproxy_policy_v1_policy_proto_rawDesc = "" +
 	" \x03(\v2\x1f.ackproxy.policy.v1.AcquisitionR\bacquired\x12\x18\n" +
 	"\amarkers\x18\v \x03(\x03R\amarkers\x125\n" +
 	"\bthrottle\x18\f \x01(\v2\x19.google.protobuf.DurationR\bthrottle\x12H\n" +
-	"\x0edelivery_limit\x18\r \x01(\v2!.ackproxy.policy.v1.DeliveryLimitR\rdeliveryLimit\"\xdc\x01\n" +
+	"\x0edelivery_limit\x18\r \x01(\v2!.ackproxy.policy.v1.DeliveryLimitR\rdeliveryLimit\"\x83\x02\n" +
 	"\x05Lapse\x128\n" +
 	"\bdelivery\x18\x01 \x01(\v2\x1c.ackproxy.policy.v1.DeliveryR\bdelivery\x127\n" +
 	"\x06reason\x18\x02 \x01(\x0e2\x1f.ackproxy.policy.v1.LapseReasonR\x06reason\x124\n" +
 	"\anoticed\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\anoticed\x12*\n" +
-	"\x11new_leader_unseen\x18\x04 \x01(\bR\x0fnewLeaderUnseen\"\x9f\x02\n" +
+	"\x11new_leader_unseen\x18\x04 \x01(\bR\x0fnewLeaderUnseen\x12%\n" +
+	"\x0ebroker_stalled\x18\x05 \x01(\bR\rbrokerStalled\"\x9f\x02\n" +
 	"\x05Reply\x124\n" +
 	"\x05state\x18\x01 \x01(\x0e2\x1e.ackproxy.policy.v1.ReplyStateR\x05state\x12/\n" +
 	"\x05after\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x05after\x12\x1d\n" +
