@@ -1,17 +1,15 @@
 package ledger
 
 import (
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/ackproxy/ackproxy/internal/kafka/topicname"
 )
 
 // This file recognises a retry topic of which the log has no event, by the names in the status of the proxies.
 
 const maxRetryTemplates = 100
-
-// illegalInTopicName matches what the dlq policy replaces in the name of a group.
-var illegalInTopicName = regexp.MustCompile(`[^\w.-]`)
 
 func (l *Ledger) recordRetryTemplates(templates []string) {
 	for _, template := range templates {
@@ -24,7 +22,7 @@ func (l *Ledger) recordRetryTemplates(templates []string) {
 // findSourceTopic returns the topic for whose jobs a group reads another topic, or "".
 func (l *ledgerState) findSourceTopic(group, topic string, isReadByGroup func(topic string) bool) string {
 	for _, template := range l.retryTemplates {
-		template = strings.ReplaceAll(template, "{group}", illegalInTopicName.ReplaceAllString(group, "_"))
+		template = strings.ReplaceAll(template, "{group}", topicname.Sanitize(group))
 		prefix, suffix, hasTopic := strings.Cut(template, "{topic}")
 		source, hasPrefix := strings.CutPrefix(topic, prefix)
 		source, hasSuffix := strings.CutSuffix(source, suffix)

@@ -20,3 +20,13 @@ func IsIllegalRune(c rune) bool {
 	}
 	return true
 }
+
+// Sanitize makes text, such as a group's name, fit for a part of a topic's name. Illegal characters become underscores.
+func Sanitize(text string) string {
+	return strings.Map(func(c rune) rune {
+		if IsIllegalRune(c) {
+			return '_'
+		}
+		return c
+	}, text)
+}

@@ -13,6 +13,7 @@ import (
 	"github.com/ackproxy/ackproxy/codec"
 	"github.com/ackproxy/ackproxy/internal/kafka/kafkaclient"
 	"github.com/ackproxy/ackproxy/internal/kafka/kafkaread"
+	"github.com/ackproxy/ackproxy/internal/kafka/topicname"
 	"github.com/ackproxy/ackproxy/policy/dlq/internal/pace"
 	"github.com/ackproxy/ackproxy/policy/dlq/internal/requestsize"
 )
@@ -32,7 +33,7 @@ type targetTopic struct {
 
 // lookupTargetTopic returns nil if the topic does not exist.
 func (r *redriver) lookupTargetTopic(ctx context.Context, name string) (*targetTopic, error) {
-	isForbidden := name == "" || name == r.Topic || name == HistoryTopic || isScheduledTopic(name) || len(name) > maxTopicName
+	isForbidden := name == "" || name == r.Topic || name == HistoryTopic || isScheduledTopic(name) || len(name) > topicname.MaxLen
 	if t, known := r.targets[name]; known || isForbidden {
 		return t, nil
 	}

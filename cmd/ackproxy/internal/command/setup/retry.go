@@ -1,7 +1,6 @@
 package setup
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 
@@ -9,13 +8,11 @@ import (
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
 	"github.com/ackproxy/ackproxy/internal/kafka/dlqname"
+	"github.com/ackproxy/ackproxy/internal/kafka/topicname"
 	"github.com/ackproxy/ackproxy/policy/dlq"
 )
 
 // This file names the topics that retries add.
-
-// illegalInTopicName matches what the proxy replaces when a group becomes part of a topic's name.
-var illegalInTopicName = regexp.MustCompile(`[^\w.-]`)
 
 // deadLetterTopics returns the DLQ topics and, with retries, their scheduled topics.
 func (s scope) deadLetterTopics() []string { return slices.Concat(s.dlqTopics, s.scheduledTopics()) }
@@ -48,7 +45,7 @@ func (s scope) retryTopics() (names []string) {
 func (s scope) expandRetryTopic(template string) (names []string) {
 	for _, group := range s.groups {
 		start, isPrefix := strings.CutSuffix(group, "*")
-		group = illegalInTopicName.ReplaceAllString(start, "_")
+		group = topicname.Sanitize(start)
 		if isPrefix {
 			group += "*"
 		}
