@@ -40,7 +40,7 @@ func attackLetters(t *testing.T, r *attackRig) {
 	for i := range held {
 		want = append(want, letterID(r, first+int64(i)))
 	}
-	if got := r.letters(t); !slices.Equal(got, want) {
+	if got := r.awaitLetters(t, len(want)); !slices.Equal(got, want) {
 		t.Errorf("letters %v, Alice rejected %v", got, want)
 	}
 }
@@ -129,9 +129,10 @@ func attackPieces(t *testing.T, r *attackRig) {
 		if onFetch {
 			q = m.Fetch(0, acks...)
 		}
+		before := len(r.letters(t))
 		answer, err := c.Ask(q)
 		applied := err == nil && attack.Code(answer, r.id) == 0
-		if written := slices.Contains(r.letters(t), letterID(r, first)); applied && !written {
+		if applied && !slices.Contains(r.awaitLetters(t, before+1), letterID(r, first)) {
 			t.Errorf("on %s: a Reject beside junk was applied without its letter", kmsg.NameForKey(q.Key()))
 		}
 	}

@@ -45,7 +45,7 @@ func attackMemberID(t *testing.T, r *attackRig) {
 	}
 	expect := func(after string, records float64, letters ...string) {
 		t.Helper()
-		if got := r.letters(t); !slices.Equal(got, letters) {
+		if got := r.awaitLetters(t, len(letters)); !slices.Equal(got, letters) {
 			t.Errorf("after %s: the letters %v, want %v", after, got, letters)
 		}
 		testkit.Eventually(t, fmt.Sprintf("%v held records after %s", records, after), func() bool {
