@@ -48,7 +48,9 @@ Start with "ackproxy dlq inspect": it says what is still open and why, and print
 
 The dlq policy is the section of ackproxy's configuration that writes dead letters. With its setting
 "retry", a failed job is sent again later, as a new record. Each such retry is a round.
-The spool is a folder in which ackproxy keeps dead letters until Kafka has taken them.` + clusterHelp,
+The spool is a folder in which ackproxy keeps dead letters until Kafka has taken them.
+A record's key and value are its payload. If the payload is too large or cannot be read, ackproxy
+can write the dead letter without it, and then keeps trying to add the payload.` + clusterHelp,
 		Example: `  ackproxy dlq inspect
   ackproxy dlq redrive --topic dlq.orders --dry-run`,
 		Args: cobra.NoArgs,
@@ -251,8 +253,14 @@ const filterKeysHelp = `
 
 Filters, as in --filter topic=orders. A dead letter must match all of them:
   state                    open, unconfirmed, scheduled, replayed, discarded or accepted
-  topic, group, reason,    text, with the wildcards *, ? and [a-z]; write \* for a star, and \[ for a bracket
-  message, key, header.NAME, member, client-id, principal, payload, id
+  key, header.NAME         text, with the wildcards *, ? and [a-z]; write \* for a star, and \[ for a bracket
+  topic, group, message    the source topic, the share group and the error message, with wildcards
+  reason                   client_reject: the consumer rejected the job; policy: a rule or a plugin did;
+                           release_at_limit or lock_expired_at_limit: the job used up its delivery attempts
+  member, client-id        of the consumer in which the job failed, with wildcards
+  principal                the Kafka user of that consumer, with wildcards
+  payload                  full or refetched if the dead letter has key and value, else unavailable or omitted
+  id                       the dead letter's header ackproxy.dlq.id, with wildcards
   value                    the whole decoded value, with wildcards, as in value='*cus_1019*'
   value.PATH               one field of the value, as in value.customer.id=cus_1019
   template                 an error message as "dlq inspect" prints it, where <*> stands for a number

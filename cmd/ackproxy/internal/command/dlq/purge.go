@@ -64,7 +64,8 @@ Exit codes:
 	cmd.Flags().BoolVar(&o.MoveOtherRecords, "move-other-records", false,
 		"purge even if the topic has records that are not dead letters; they are moved, not deleted")
 	cmd.Flags().BoolVar(&o.Rewrite, "rewrite", false,
-		"free the brokers' files that still hold deleted dead letters; the first purge says whether and when to run this")
+		"deleted dead letters can stay in the brokers' segment files; copy the remaining ones again, so that Kafka "+
+			"drops those files. First purge without this flag: the output says if and when you need it")
 
 	cmd.RunE = func(cmd *cobra.Command, _ []string) (err error) {
 		if o.Topic, err = requireSingleTopic(cmd, topics); err != nil {

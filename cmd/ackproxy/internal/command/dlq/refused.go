@@ -39,8 +39,8 @@ Exit codes:
 	cmd.Flags().BoolVar(&retry, "retry", false, "send them to their topic again")
 	cmd.Flags().BoolVar(&remove, "delete", false, "delete them permanently")
 	cmd.Flags().BoolVar(&removeSpares, "delete-payloads", false,
-		"if a dead letter was written without key and value, they follow later from the spool; "+
-			"cancel that, and delete them there")
+		"stop trying to add payloads to the dead letters that were written without one, "+
+			"and delete these payloads from the spool")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		request := spoolrequest.Request("")
 		outcome := ""

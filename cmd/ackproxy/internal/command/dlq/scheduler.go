@@ -48,7 +48,8 @@ Exit codes:
 	flags.from = &cli.From{File: cli.AddConfigFlag(cmd)}
 	cli.AddKafkaFlags(cmd)
 	cmd.Flags().StringVar(&flags.policy, "policy", "", "`NAME` of the dlq policy, if several have retry")
-	cmd.Flags().BoolVar(&onlyChecks, "check", false, "send nothing: check the user's ACLs and the groups, and exit")
+	cmd.Flags().BoolVar(&onlyChecks, "check", false,
+		"send nothing: check the user's ACLs, and that a retried job would reach its own share group and no other")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		c, err := flags.loadConfig(cmd)
 		if err != nil {

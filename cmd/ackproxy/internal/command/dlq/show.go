@@ -38,7 +38,8 @@ Avro, Protobuf and JSON Schema in Confluent's wire format are shown as JSON. The
 shown as hex, control characters are escaped, and fields are cut after 16 KiB.
 
 -o json has the exact bytes in key_base64 and value_base64, and what a schema has decoded in key_json and value_json.
-With -o json or --limit 0, all dead letters are printed as they are stored, including dead letters of earlier rounds.
+With -o json or --limit 0, earlier rounds are printed too, and open dead letters do not come first.
+--limit also applies to JSON.
 
 --value-only prints the whole value of one dead letter, to correct it for "dlq redrive --value-file".
 If several match, exactly one of them must be open.` + clusterHelp + filterHelp + `
