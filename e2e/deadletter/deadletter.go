@@ -18,6 +18,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
 // Configure writes a configuration with the policy dlq and returns the flags that name it. Records and dead letters are
@@ -123,8 +125,8 @@ func Read(ctx context.Context, bootstrap, topic string) ([]*kgo.Record, error) {
 		return nil, err
 	}
 	defer cl.Close()
-	ends, err := kadm.NewClient(cl).ListCommittedOffsets(ctx, topic)
-	if err = errors.Join(err, ends.Error()); err != nil {
+	ends, err := listCommittedOffsets(ctx, cl, topic)
+	if err != nil {
 		return nil, err
 	}
 	left := map[int32]int64{}
@@ -149,6 +151,18 @@ func Read(ctx context.Context, bootstrap, topic string) ([]*kgo.Record, error) {
 		}
 	}
 	return all, nil
+}
+
+// listCommittedOffsets waits for new leaders, which refuse to list offsets until their high watermark has caught up.
+func listCommittedOffsets(ctx context.Context, cl *kgo.Client, topic string) (kadm.ListedOffsets, error) {
+	var ends kadm.ListedOffsets
+	var listErr error
+	waitErr := testkit.Until(ctx, "the end offsets of "+topic, func(ctx context.Context) bool {
+		ends, listErr = kadm.NewClient(cl).ListCommittedOffsets(ctx, topic)
+		listErr = errors.Join(listErr, ends.Error())
+		return !errors.Is(listErr, kerr.OffsetNotAvailable)
+	})
+	return ends, errors.Join(waitErr, listErr)
 }
 
 // Header returns the last header with a name, which is the one that readers of dead letters use. ok reports whether
