@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -16,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ackproxy/ackproxy/internal/kafka/kafkaread"
+	"github.com/ackproxy/ackproxy/internal/util/contexts"
 	"github.com/ackproxy/ackproxy/policy/dlq/internal/history"
 	"github.com/ackproxy/ackproxy/policy/dlq/internal/produce"
 )
@@ -53,6 +55,8 @@ type Sender struct {
 	BatchBytes   int // of a batch with several records
 	// Renew is called before each round of requests. It makes sure that Intent.MaySend is recent.
 	Renew func(context.Context) error
+
+	throttledUntil time.Time // until then, the client would hold a request back
 }
 
 // NewProducerID returns an id for intents. Its sequence numbers begin at 0 in each partition.
@@ -82,11 +86,12 @@ func (s *Sender) Send(ctx context.Context, transfers []*Transfer) error {
 			}
 			lastRound = time.Now().Round(0)
 
-			if err := s.Renew(ctx); err != nil {
+			transfers = slices.DeleteFunc(transfers, (*Transfer).isOver)
+			byLeader, err := s.prepareRound(ctx, transfers)
+			if err != nil {
 				return err
 			}
-			transfers = slices.DeleteFunc(transfers, (*Transfer).isOver)
-			return s.sendRound(ctx, transfers)
+			return s.sendRound(ctx, byLeader)
 		})
 		if err != nil {
 			return err
@@ -117,12 +122,32 @@ type sentBatch struct {
 	records    int
 	encoded    []byte
 	baseOffset int64
+	throttle   time.Duration // of its response
 	err        error
 }
 
-// sendRound sends the next batch of each transfer, in one request for each leader.
-func (s *Sender) sendRound(ctx context.Context, transfers []*Transfer) (err error) {
-	liftLimit := s.Gate.limitWrites()
+// prepareRound returns the batches that may be sent now. Compression and quotas can take longer than the gate stays open
+// after Renew, so both come before it.
+func (s *Sender) prepareRound(ctx context.Context, transfers []*Transfer) (byLeader map[int32][]*sentBatch, err error) {
+	if wait := time.Until(s.throttledUntil); wait > 0 {
+		if err := contexts.Sleep(ctx, wait); err != nil {
+			return nil, err
+		}
+	}
+	byLeader = s.nextBatches(transfers)
+	if err := s.Renew(ctx); err != nil {
+		return nil, err
+	}
+
+	for leader, batches := range byLeader {
+		byLeader[leader] = slices.DeleteFunc(batches, func(batch *sentBatch) bool { return batch.transfer.isOver() })
+	}
+	maps.DeleteFunc(byLeader, func(_ int32, batches []*sentBatch) bool { return len(batches) == 0 })
+	return byLeader, nil
+}
+
+// nextBatches returns the next batch of each transfer, as far as they fit into one request for each leader.
+func (s *Sender) nextBatches(transfers []*Transfer) map[int32][]*sentBatch {
 	byLeader := map[int32][]*sentBatch{}
 	requestBytes := map[int32]int{}
 	for _, t := range transfers {
@@ -136,7 +161,12 @@ func (s *Sender) sendRound(ctx context.Context, transfers []*Transfer) (err erro
 			requestBytes[leader] += len(batch.encoded)
 		}
 	}
+	return byLeader
+}
 
+// sendRound sends one request to each leader.
+func (s *Sender) sendRound(ctx context.Context, byLeader map[int32][]*sentBatch) (err error) {
+	liftLimit := s.Gate.limitWrites()
 	var requests sync.WaitGroup
 	for leader, batches := range byLeader {
 		requests.Go(func() { s.produce(ctx, leader, batches) })
@@ -144,7 +174,10 @@ func (s *Sender) sendRound(ctx context.Context, transfers []*Transfer) (err erro
 	requests.Wait()
 	liftLimit()
 
+	var topic *kafkaread.Topic
 	for leader, batches := range byLeader {
+		topic = batches[0].transfer.Topic
+		s.noteThrottle(batches[0].throttle)
 		if errors.Is(batches[0].err, errTooLate) {
 			s.reconnect(ctx, leader)
 		}
@@ -153,9 +186,15 @@ func (s *Sender) sendRound(ctx context.Context, transfers []*Transfer) (err erro
 		}
 	}
 	if err != nil && ctx.Err() == nil {
-		return cmp.Or(s.Client.Refresh(ctx, transfers[0].Topic), err)
+		return cmp.Or(s.Client.Refresh(ctx, topic), err)
 	}
 	return err
+}
+
+func (s *Sender) noteThrottle(throttle time.Duration) {
+	if until := time.Now().Add(throttle); until.After(s.throttledUntil) {
+		s.throttledUntil = until
+	}
 }
 
 func (s *Sender) nextBatch(t *Transfer) *sentBatch {
@@ -195,6 +234,7 @@ func (s *Sender) produce(ctx context.Context, leader int32, batches []*sentBatch
 		if err != nil || len(response.Topics) != 1 {
 			continue
 		}
+		batch.throttle = throttleOf(response)
 		for _, partition := range response.Topics[0].Partitions {
 			if partition.Partition == batch.transfer.Intent.Partition {
 				batch.baseOffset = partition.BaseOffset
@@ -208,7 +248,14 @@ func (s *Sender) produce(ctx context.Context, leader int32, batches []*sentBatch
 func (s *Sender) reconnect(ctx context.Context, leader int32) {
 	request := kmsg.NewPtrProduceRequest()
 	request.Acks = -1
-	_, _ = request.RequestWith(ctx, s.Client.Broker(int(leader))) // the next round meets the same error
+	response, err := request.RequestWith(ctx, s.Client.Broker(int(leader)))
+	if err == nil { // otherwise the next round meets the same error
+		s.noteThrottle(throttleOf(response))
+	}
+}
+
+func throttleOf(response *kmsg.ProduceResponse) time.Duration {
+	return time.Duration(response.ThrottleMillis) * time.Millisecond
 }
 
 var errMissingPartition = errors.New("the response lacks the partition")
