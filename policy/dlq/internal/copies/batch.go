@@ -49,6 +49,14 @@ func MaxEncodedSize(r *kgo.Record) int {
 	return size
 }
 
+// maxBatchBytes returns an upper limit for the bytes of a batch, without the work of encoding it.
+func maxBatchBytes(copies []Copy) (size int) {
+	for _, c := range copies {
+		size += MaxEncodedSize(c.Record)
+	}
+	return size
+}
+
 // CountFittingInBatch returns how many records can share a batch. A topic refuses a batch as a whole, so one with several
 // records must stay below the limit that topics have for a single record.
 func CountFittingInBatch(records []*kgo.Record, maxBytes int) int {

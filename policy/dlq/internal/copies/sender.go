@@ -56,6 +56,7 @@ type Sender struct {
 	// Renew is called before each round of requests. It makes sure that Intent.MaySend is recent.
 	Renew func(context.Context) error
 
+	lastRound      time.Time // without the monotonic clock, which stands still while a machine sleeps
 	throttledUntil time.Time // until then, the client would hold a request back
 }
 
@@ -76,17 +77,9 @@ func NewProducerID(ctx context.Context, client *kafkaread.Client) (id int64, err
 // transfers must be for different partitions of one topic.
 func (s *Sender) Send(ctx context.Context, transfers []*Transfer) error {
 	transfers = slices.Clone(transfers)
-	lastRound := time.Now().Round(0) // the monotonic clock stands still while a machine sleeps
+	s.lastRound = time.Now().Round(0)
 	for len(transfers) > 0 {
 		err := s.retry(ctx, func() error {
-			if time.Since(lastRound) > longPause {
-				if err := s.findAllArrived(ctx, transfers); err != nil {
-					return err
-				}
-			}
-			lastRound = time.Now().Round(0)
-
-			transfers = slices.DeleteFunc(transfers, (*Transfer).isOver)
 			byLeader, err := s.prepareRound(ctx, transfers)
 			if err != nil {
 				return err
@@ -126,9 +119,26 @@ type sentBatch struct {
 	err        error
 }
 
-// prepareRound returns the batches that may be sent now. Compression and quotas can take longer than the gate stays open
-// after Renew, so both come before it.
+// prepareRound returns the batches that may be sent now. After a long pause, it first looks for copies that another run
+// has sent. It does so once, since its own steps may be that slow.
 func (s *Sender) prepareRound(ctx context.Context, transfers []*Transfer) (byLeader map[int32][]*sentBatch, err error) {
+	byLeader, err = s.encodeAndRenew(ctx, transfers)
+	if err == nil && time.Since(s.lastRound) > longPause {
+		if err := s.findAllArrived(ctx, transfers); err != nil {
+			return nil, err
+		}
+		byLeader, err = s.encodeAndRenew(ctx, transfers)
+	}
+	if err != nil {
+		return nil, err
+	}
+
+	s.lastRound = time.Now().Round(0)
+	return byLeader, nil
+}
+
+// encodeAndRenew calls Renew last, because a quota or compression can take longer than the gate stays open after it.
+func (s *Sender) encodeAndRenew(ctx context.Context, transfers []*Transfer) (byLeader map[int32][]*sentBatch, err error) {
 	if wait := time.Until(s.throttledUntil); wait > 0 {
 		if err := contexts.Sleep(ctx, wait); err != nil {
 			return nil, err
@@ -151,15 +161,20 @@ func (s *Sender) nextBatches(transfers []*Transfer) map[int32][]*sentBatch {
 	byLeader := map[int32][]*sentBatch{}
 	requestBytes := map[int32]int{}
 	for _, t := range transfers {
-		leader := t.Topic.Leaders[t.Intent.Partition]
-		if requestBytes[leader] >= MaxSharedBatchBytes {
+		if t.isOver() {
 			continue
 		}
-		batch := s.nextBatch(t)
-		if requestBytes[leader] == 0 || requestBytes[leader]+len(batch.encoded) <= MaxSharedBatchBytes {
-			byLeader[leader] = append(byLeader[leader], batch)
-			requestBytes[leader] += len(batch.encoded)
+
+		leader := t.Topic.Leaders[t.Intent.Partition]
+		next := s.nextCopies(t)
+		if requestBytes[leader] > 0 && requestBytes[leader]+maxBatchBytes(next) > MaxSharedBatchBytes {
+			continue
 		}
+
+		sequence := t.Intent.FirstSequence + int32(len(t.Offsets))
+		batch := &sentBatch{transfer: t, records: len(next), encoded: encodeBatch(next, t.Intent.ProducerID, sequence)}
+		byLeader[leader] = append(byLeader[leader], batch)
+		requestBytes[leader] += len(batch.encoded)
 	}
 	return byLeader
 }
@@ -197,7 +212,8 @@ func (s *Sender) noteThrottle(throttle time.Duration) {
 	}
 }
 
-func (s *Sender) nextBatch(t *Transfer) *sentBatch {
+// nextCopies returns the copies for the next batch of a transfer.
+func (s *Sender) nextCopies(t *Transfer) []Copy {
 	unsent := t.Copies[len(t.Offsets):]
 	var uncompressed []*kgo.Record
 	for _, c := range unsent[:min(len(unsent), s.BatchRecords)] {
@@ -208,8 +224,7 @@ func (s *Sender) nextBatch(t *Transfer) *sentBatch {
 	}
 
 	count := max(CountFittingInBatch(uncompressed, s.BatchBytes), 1)
-	sequence := t.Intent.FirstSequence + int32(len(t.Offsets))
-	return &sentBatch{transfer: t, records: count, encoded: encodeBatch(unsent[:count], t.Intent.ProducerID, sequence)}
+	return unsent[:count]
 }
 
 // produce sets the result of each batch.
